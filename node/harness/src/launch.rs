@@ -78,12 +78,7 @@ impl NetworkDirectory {
     /// pruning may then remove the last one, so the node must not prune.
     #[track_caller]
     pub fn await_new_snapshot(&self, name: &str, node: &Node) {
-        let tip = node.height();
-        let height = |file: &str| file.strip_prefix("chain-")?.strip_suffix(".snapshot")?.parse::<u64>().ok();
-        until("a new snapshot", || {
-            let mut files = self.path(name).join("data/snapshots").read_dir().into_iter().flatten().flatten();
-            files.any(|file| height(&file.file_name().to_string_lossy()) > Some(tip))
-        });
+        await_snapshot(&self.path(name).join("data"), node.height());
     }
 
     /// Returns the output of `timed validator status` for the node `name`.
@@ -103,6 +98,17 @@ impl Drop for NetworkDirectory {
             last.for_each(|line| eprintln!("{}: {line}", node.file_name().display()));
         }
     }
+}
+
+/// Waits until a data directory has a snapshot of a block above `tip`, and returns its file.
+#[track_caller]
+pub fn await_snapshot(data: &Path, tip: u64) -> PathBuf {
+    let height = |file: &str| file.strip_prefix("chain-")?.strip_suffix(".snapshot")?.parse::<u64>().ok();
+    poll(|| {
+        let mut files = data.join("snapshots").read_dir().into_iter().flatten().flatten();
+        let new = files.find(|file| height(&file.file_name().to_string_lossy()) > Some(tip));
+        new.map(|file| file.path()).ok_or_else(|| "a new snapshot".to_owned())
+    })
 }
 
 /// Waits until the result of `read` contains `part`, and returns it.

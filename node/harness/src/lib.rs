@@ -27,7 +27,7 @@ mod programs;
 pub mod socket;
 mod wait;
 
-pub use launch::{Dev, EPOCH_BLOCKS, NetworkDirectory, Node, remove_bootstrap};
+pub use launch::{Dev, EPOCH_BLOCKS, NetworkDirectory, Node, await_snapshot, remove_bootstrap};
 pub use outside::{can_mount, has_programs, installed_path, skip};
 pub use port::Port;
 #[cfg(unix)]

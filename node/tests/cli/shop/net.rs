@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use timecoin_client::wallet::read_key;
 use timecoin_client::{Chain, Client, Error, Trust, Wallet};
-use timecoin_harness::{Node, Port, Process, Ran, block_on, command, run, until};
+use timecoin_harness::{Node, Port, Process, Ran, await_snapshot, block_on, command, poll, run, until};
 use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::genesis::Genesis;
@@ -167,10 +167,22 @@ impl Net {
         until("an empty pool", || self.call("getrawmempool", json!([])) == json!([]));
     }
 
+    /// Returns the bytes of a snapshot of a block that the node gets from now on.
+    fn next_snapshot(&self) -> Vec<u8> {
+        let tip = self.call("getblockcount", json!([])).as_u64().unwrap();
+        // The node keeps only two, so a file can vanish before it is read.
+        poll(|| std::fs::read(await_snapshot(&self.path("net/node-1/data"), tip)).map_err(|error| error.to_string()))
+    }
+
     /// Starts a node that joins by snapshot. Returns it with the options that name it.
+    ///
+    /// The snapshot is imported. A node that gets no offer within 3 s, as on a busy machine, would fetch all blocks (D-21).
     pub fn join_late(&self) -> (Process, Port, String) {
         let port = Port::reserve();
-        self.await_blocks(50);
+        self.await_blocks(20);
+        std::fs::write(self.path("net/node-2/snapshot"), self.next_snapshot()).unwrap();
+        let import = "snapshot import --genesis ../genesis.toml --data-dir data snapshot";
+        run(timed().args(import.split(' ')).current_dir(self.path("net/node-2"))).ok();
         let node = Process::start(
             self.timed(2).args(["--bootstrap", &self.peer]).env("TIMED_RPC__LISTEN", port.address().to_string()),
         );
@@ -180,6 +192,7 @@ impl Net {
             info.code == 0
                 && info.json()["first_block"].as_u64() > Some(1)
                 && info.json()["initialblockdownload"] == false
+                && info.json()["current"] == true
         });
         (node, port, options)
     }

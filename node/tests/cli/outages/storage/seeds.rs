@@ -155,14 +155,14 @@ fn damage(dir: &Path, seed: u64) -> (PathBuf, String) {
     (file, format!("{how} at {range:?}"))
 }
 
-/// Plays seeds in four networks at once, two of each layout.
+/// Plays seeds in two networks at once, one of each layout.
 fn play(seeds: Range<u64>) {
     let _permit = heavy();
     let outcomes: Vec<_> = std::thread::scope(|scope| {
-        let threads = [Layout::Table, Layout::Segments, Layout::Table, Layout::Segments].into_iter().zip(0..);
+        let threads = [Layout::Table, Layout::Segments].into_iter().zip(0..);
         let threads: Vec<_> = threads
             .map(|(layout, number)| {
-                let own: Vec<u64> = seeds.clone().filter(|seed| seed / 2 % 4 == number).collect();
+                let own: Vec<u64> = seeds.clone().filter(|seed| seed / 2 % 2 == number).collect();
                 scope.spawn(move || {
                     let stage = Stage::new(layout);
                     own.into_iter().map(|seed| stage.play(seed)).collect::<Vec<_>>()

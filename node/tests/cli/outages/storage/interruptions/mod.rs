@@ -93,7 +93,8 @@ fn a_node_that_adopts_a_snapshot() {
 #[test]
 fn repairing_the_table() {
     for layout in ["", "timed db migrate"] {
-        let chain = short_chain(Layout::Table);
+        // A shared chain does not know its payments.
+        let chain = Chain::stopped(Layout::Table);
         chain.script(NAME, layout, 0);
         let (file, offsets) = chain.place_of(NAME, 1);
         flip(&file, offsets);
