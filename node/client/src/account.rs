@@ -200,7 +200,11 @@ pub struct Finality {
 }
 
 impl Finality {
-    fn of(api::Finality { status, times, .. }: api::Finality) -> Self {
+    fn of(api::Finality { txid, mut status, times, .. }: api::Finality) -> Self {
+        // Nodes up to 0.4.0 let a payment conflict with itself if it is sent again after its block was pruned.
+        if status.conflict == Some(Some(txid)) {
+            status = api::Status::new(api::StatusName::Committed);
+        }
         Self {
             status: status.status.as_str().to_owned(),
             height: status.height.map(|height| height.0),
@@ -261,6 +265,14 @@ pub(crate) fn limits(info: &ChainInfo) -> Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_payment_whose_money_it_has_spent_itself_is_committed() {
+        let txid = Txid([1; 32]);
+        let answer = json!({"txid": txid, "status": "rejected", "final": false, "never_final": true, "conflict": txid});
+        let finality = Finality::of(serde_json::from_value(answer).unwrap());
+        assert_eq!(rejected(finality, &txid).unwrap().status, "committed");
+    }
 
     /// Regression test: a payment that one node dropped with its ancestor, or for the fees of a new
     /// epoch, was reported as one that will never be final.

@@ -18,7 +18,7 @@ pub fn remove_bootstrap(genesis: &Path) {
     std::fs::write(genesis, file.to_string()).unwrap();
 }
 
-/// The directories of a network with blocks of 200 ms.
+/// The directories of a network, by default with blocks of 200 ms.
 pub struct NetworkDirectory(tempfile::TempDir);
 
 impl NetworkDirectory {
@@ -29,9 +29,15 @@ impl NetworkDirectory {
 
     /// Creates a network with epochs of the given length.
     pub fn with_epochs(validators: u8, epoch_blocks: u64) -> Self {
+        Self::with_blocks(validators, 200, epoch_blocks)
+    }
+
+    /// Creates a network with the given block time, in milliseconds.
+    pub fn with_blocks(validators: u8, block_ms: u64, epoch_blocks: u64) -> Self {
         let network = Self(tempfile::tempdir().unwrap());
-        let init =
-            format!("init --output net --block-time 200 --epoch-blocks {epoch_blocks} --validators {validators}");
+        let init = format!(
+            "init --output net --block-time {block_ms} --epoch-blocks {epoch_blocks} --validators {validators}"
+        );
         run(command(timed()).args(init.split(' ')).current_dir(&network.0)).ok();
         remove_bootstrap(&network.path("genesis.toml"));
         network

@@ -1,6 +1,8 @@
 //! The driver's own thread: passes inputs to the engine, and the pending turns to the writer.
 
 use super::consensus::TurnError;
+use super::effects::EffectHandler;
+use super::hearing::GapDetector;
 use super::inbox::{Inbox, next_order};
 use super::late_votes::{LateVotes, is_late};
 use super::pace::Pace;
@@ -13,7 +15,7 @@ use crate::network::GossipId;
 use crate::platform::{processor_waits, thread_cpu_time};
 use crate::sync::PeerHeights;
 use crate::verify::{DriverInput, Job};
-use crate::view::{Question, View};
+use crate::view::{Hearing, Question, View};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender};
 use std::time::{Duration, Instant};
@@ -42,6 +44,9 @@ pub(super) struct EventLoop<'a> {
     peers: Arc<PeerTags>,
     clock: Clock,
     peer_heights: Arc<PeerHeights>,
+    gaps: GapDetector,
+    /// The last word on gaps that was sent to the writer.
+    hearing: Option<Hearing>,
     pace: Pace,
     late_votes: LateVotes<Box<Job>>,
     /// Number of local callers so far.
@@ -51,16 +56,18 @@ pub(super) struct EventLoop<'a> {
 }
 
 impl<'a> EventLoop<'a> {
-    pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, peers: Arc<PeerTags>, clock: Clock) -> Self {
+    pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, handler: &EffectHandler, clock: Clock) -> Self {
         Self {
             // Another `Arc` than ours, so that the first turn has a summary.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,
             view,
-            peers,
+            peers: Arc::clone(&handler.peers),
             clock,
             peer_heights: Arc::default(),
+            gaps: GapDetector::new(Arc::clone(&handler.directory), Arc::clone(&handler.peers)),
+            hearing: None,
             pace: Pace::default(),
             late_votes: LateVotes::new(),
             callers: 0,
@@ -73,6 +80,7 @@ impl<'a> EventLoop<'a> {
         let now = self.clock.now();
         self.follow_date(now);
         self.notes.push(Note::Start);
+        self.gaps.check(now, &mut self.decider.engine, &self.peer_heights);
         let pending = self.decider.start(now)?;
         Ok(self.annotated(now, pending))
     }
@@ -121,6 +129,7 @@ impl<'a> EventLoop<'a> {
             return Ok(()); // a small message yielded no input
         }
         self.view.work.admissions.inc_by(inputs.iter().map(payments_in).sum::<usize>() as u64);
+        self.gaps.check(now, &mut self.decider.engine, &self.peer_heights);
         let pending = self.decider.turn(now, inputs)?;
         self.pace.note(now, pending.admissions(), processor_waits);
         let engine = &self.decider.engine;
@@ -147,6 +156,10 @@ impl<'a> EventLoop<'a> {
         }
         if self.summary.update(now, engine, &self.peer_heights) {
             self.notes.push(Note::State(Box::new(self.summary.clone())));
+        }
+        let hearing = self.gaps.hearing(engine);
+        if self.hearing.replace(hearing) != Some(hearing) {
+            self.notes.push(Note::Hearing(hearing));
         }
         pending.attach(self.notes.drain(..));
         pending
@@ -221,10 +234,11 @@ impl<'a> EventLoop<'a> {
         let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
         match input {
             Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Processed(GossipId(tag.0))),
-            Input::Votes(_, votes) => {
+            Input::Votes(peer, votes) => {
                 for vote in votes {
                     if let Vote::Block(vote) = &**vote {
                         note_vote(vote);
+                        self.gaps.note_block_vote(*peer, height);
                     }
                 }
             }
@@ -238,6 +252,7 @@ impl<'a> EventLoop<'a> {
                         Instant::now(),
                         is_connected,
                     );
+                    self.gaps.note_status(status.tip, height, self.clock.now());
                     status.votes.iter().for_each(note_vote);
                 }
                 Response::Blocks(blocks) if blocks.is_empty() => {

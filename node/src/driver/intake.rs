@@ -73,6 +73,7 @@ impl Intake {
             }
             Event::Votes { peer, bytes, room } => {
                 if self.verify(Job::Votes { from: self.peers.of(peer), bytes, room }).is_err() {
+                    self.view.swarm.dropped_votes.note(peer);
                     self.view.overload.gossip.count();
                 }
             }

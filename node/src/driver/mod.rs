@@ -64,6 +64,7 @@ mod body_requests;
 #[cfg(test)]
 mod cost;
 mod event_loop;
+mod hearing;
 mod idle;
 mod inbox;
 mod late_votes;
@@ -201,7 +202,7 @@ impl Driver {
         handler.readers.missed_blocks.syncs = consensus.syncs();
         let (decider, mut writer) = consensus.into_stages();
         let inbox = Inbox { queue: &queue, verifier: &verifier };
-        let mut event_loop = EventLoop::new(decider, inbox, &view, Arc::clone(&handler.peers), clock);
+        let mut event_loop = EventLoop::new(decider, inbox, &view, &handler, clock);
         let mut publisher = Publisher::new(handler, Arc::clone(&queue), clock, event_loop.summary.clone());
         publisher.write(&mut writer, event_loop.start()?)?;
         event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);

@@ -13,6 +13,7 @@ use crate::network::GossipId;
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes};
 use crate::verify::{Admission, DriverInput};
+use crate::view::Hearing;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -27,6 +28,7 @@ pub(super) enum Note {
     /// The turn is the first, which reports the restored pool.
     Start,
     State(Box<Summary>),
+    Hearing(Hearing),
     /// The date minus the time of the engine, in milliseconds.
     DateOffset(i64),
     /// The engine has processed a gossiped message.
@@ -99,7 +101,13 @@ impl Publisher {
                 return Err(DriverError::Fork(*fork));
             }
         }
-        let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));
+        // A gap shows before the state of its turn, and ends only after the payments that it hid (P-10).
+        for note in &notes {
+            if let Note::Hearing(gap @ Hearing::Gap(_)) = note {
+                view.show_hearing(*gap);
+            }
+        }
+        let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..) | Note::Hearing(_));
         let (answers, changes): (Vec<_>, Vec<_>) = notes.into_iter().partition(is_answer);
         // Readers see the new chain state together with all that these turns did to the pool (P-9).
         let change = view.begin_change();
@@ -127,6 +135,7 @@ impl Publisher {
                 self.handler.readers.show(&summary);
                 self.summary = *summary;
             }
+            Note::Hearing(hearing) => self.handler.view.show_hearing(hearing),
             Note::DateOffset(offset_ms) => self.handler.readers.date_offset_ms = offset_ms,
             Note::Processed(id) => self.handler.view.queued_gossip.remove(id),
             Note::Caller(number, admission) => self.handler.callers.insert(number, admission),

@@ -52,6 +52,11 @@ impl PeerTags {
         SourcePeer { peer, tag }
     }
 
+    /// Returns a peer's tag, if it has sent a message since it connected.
+    pub(super) fn known(&self, peer: &PeerId) -> Option<PeerTag> {
+        lock(&self.table).tags.get(peer).copied()
+    }
+
     /// Returns the peer with this tag, unless it has disconnected.
     #[must_use]
     pub fn peer(&self, tag: PeerTag) -> Option<PeerId> {

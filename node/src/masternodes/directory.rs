@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::{Arc, Mutex};
 use timecoin_protocol::engine::{Participation, Verdict};
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::validator::Weight;
+use timecoin_protocol::validator::{ValidatorSet, Weight};
 use timecoin_protocol::wire::Announcement;
 
 /// Peers that are connected and identified.
@@ -94,7 +94,10 @@ impl Directory {
 
     /// Records that a peer's last connection has closed.
     pub fn peer_gone(&self, peer: &PeerId) {
-        lock(&self.ready).peers.remove(peer);
+        let peers = &mut lock(&self.ready).peers;
+        if peers.remove(peer) && peers.is_empty() {
+            self.view.isolations.count();
+        }
     }
 
     /// Returns the peers that are connected and identified.
@@ -168,9 +171,14 @@ impl Directory {
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         let validators = &self.view.state.load().validators;
+        validators.is_quorum(self.connected_weight(validators))
+    }
+
+    /// Returns the weight of this node's validator, and of those whose nodes are connected.
+    pub(crate) fn connected_weight(&self, validators: &ValidatorSet) -> Weight {
         let is_present = |key: &PublicKey| self.view.validator == Some(*key) || self.node_of(key).is_some();
         let present = validators.members().iter().filter(|member| is_present(&member.key));
-        validators.is_quorum(Weight(present.map(|member| member.weight.0).fold(0, u64::saturating_add)))
+        Weight(present.map(|member| member.weight.0).fold(0, u64::saturating_add))
     }
 
     /// Returns the nodes of the other current validators that are not connected.

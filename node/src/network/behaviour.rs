@@ -96,7 +96,7 @@ impl Behaviour {
             Some((is_enabled, active))
         });
         let requests = Requests::new(extras.handles.transfers.clone(), counters.clone());
-        let gossip = Gossip::new(config, counters.clone(), extras.handles.gossip_bytes.clone());
+        let gossip = Gossip::new(config, counters.clone(), &extras.handles);
         let orders = extras.handles.peer_control.open();
         let behaviour = Self {
             keypair: config.keypair.clone(),

@@ -105,6 +105,8 @@ pub(crate) struct SwarmHandles {
     pub(crate) transfers: Arc<Transfers>,
     /// The gossip that has arrived through the mesh.
     pub(crate) gossip_bytes: super::GossipBytes,
+    /// The peers whose votes were dropped.
+    pub(crate) dropped_votes: super::gossip::DroppedVotes,
     /// The operator's orders for the swarm: add, drop and ban peers.
     pub(crate) peer_control: PeerControl,
 }

@@ -115,7 +115,7 @@ impl RpcError {
     /// Creates the error for a transaction that this node does not know.
     pub(crate) fn unknown_transaction() -> Self {
         let hint = "it may never have been sent, was rejected and forgotten, or is in a block that this node does not \
-                    have; a node that has just started may learn of it only with the next block";
+                    have; a node that is not current may also have missed it";
         Self::not_found("transaction", hint)
     }
 
@@ -186,6 +186,12 @@ impl RpcError {
                     code::VERIFY_REJECTED,
                     "nothing was paid; the wallet was given a wrong input amount: ask another \
                      node for the outputs",
+                ),
+                // Fees, sizes and the release of bonds depend on the height.
+                Refusal::Invalid(_) if !synced => plain(
+                    code::VERIFY_REJECTED,
+                    "this node is not current, and may judge by outdated rules; ask a current node before you change the \
+                     transaction",
                 ),
                 Refusal::Invalid(_) => plain(code::VERIFY_REJECTED, "the transaction must be changed; it cannot become valid by waiting"),
                 Refusal::MissingInput(outpoint) if !synced => Self::new(

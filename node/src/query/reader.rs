@@ -1,6 +1,7 @@
 //! Access to the node's state for queries, with limits on the work that they cause at once.
 
 use super::error::{RpcError, address_reason, code};
+use crate::status::quorum::is_cut_off;
 use crate::sync::SyncState;
 use crate::view::{Outcome, Pinned, SubmitError, View};
 use futures::future::OptionFuture;
@@ -68,7 +69,7 @@ impl Reader {
     pub(crate) async fn look_up(&self, txid: Txid) -> Result<Option<Outcome>, RpcError> {
         match self.recent_outcome(&txid) {
             Some(outcome) => Ok(Some(outcome)),
-            None => self.blocking(move |reader| Ok(reader.view.outcome(&txid))).await,
+            None => self.blocking(move |reader| Ok(reader.view.try_outcome(&txid)?)).await,
         }
     }
 
@@ -108,6 +109,11 @@ impl Reader {
     #[must_use]
     pub fn synced(&self) -> bool {
         self.view.synced.load(Ordering::Relaxed) && !self.view.disks.is_any_hung()
+    }
+
+    /// Returns whether the node is in sync, and has no gap (P-10). Otherwise it may lack a payment or its inputs.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.synced() && !is_cut_off(&self.view) && self.view.gap().is_none()
     }
 
     /// Fails if the node holds, since it then takes no transactions (N-24).

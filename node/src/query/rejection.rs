@@ -44,7 +44,11 @@ pub(super) const fn hint(reason: &RejectReason, is_never_final: bool) -> &'stati
     match reason {
         RejectReason::Conflict(_) => "another transaction spent the same money; build a new one with other inputs",
         RejectReason::Ancestor(_) if is_never_final => LOST_ANCESTOR_HINT,
-        RejectReason::Ancestor(_) | RejectReason::Expired => {
+        RejectReason::Expired => {
+            "it can still become final, or be in a block that this node does not have, so do not pay with other coins: \
+             send its parent first, then send it again"
+        }
+        RejectReason::Ancestor(_) => {
             "it can still become final, so do not pay with other coins: send its parent first, then send it again"
         }
         RejectReason::Evicted | RejectReason::Invalid(_) => DROPPED_HINT,

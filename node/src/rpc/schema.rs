@@ -17,7 +17,8 @@ const COMPONENTS: &str = "#/components/schemas/";
 const UNITS: &str = "Units";
 
 /// The methods about money. Their objects and errors say whether the node is current.
-pub(super) const ABOUT_MONEY: [&str; 12] = [
+pub(super) const ABOUT_MONEY: [&str; 14] = [
+    "explaintransaction",
     "getaddresshistory",
     "getbalance",
     "getbalances",
@@ -30,6 +31,7 @@ pub(super) const ABOUT_MONEY: [&str; 12] = [
     "listunspent",
     "selectcoins",
     "sumbalances",
+    "waittransactionfinality",
 ];
 /// Field that says whether the node is current. The server adds it, since the released types of `timecoin-api` cannot gain it.
 pub(super) const CURRENT: &str = "current";

@@ -40,6 +40,7 @@ mod catch_up;
 mod counters;
 mod disks;
 mod events;
+mod gap;
 mod last_votes;
 mod network;
 mod omissions;
@@ -60,6 +61,7 @@ pub use catch_up::Fetching;
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use events::ViewEvent;
+pub(crate) use gap::{GapCause, Hearing, Heartbeat};
 pub use network::MasternodeEntry;
 pub(crate) use network::{Invitation, Upgrade};
 pub use payments::{Outcome, PoolEntry};
@@ -73,12 +75,12 @@ use crate::bounds::{BLOCK_EVENTS_MAX, EVENTS_MAX};
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
-use crate::store::{ChainReader, KeptSnapshots};
+use crate::store::{ChainReader, KeptSnapshots, StoreError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
 use libp2p::{Multiaddr, PeerId};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::EvidenceKind;
@@ -132,6 +134,8 @@ pub struct View {
     pub pool: DashMap<Txid, PoolEntry>,
     /// The pool and the ledger that readers pin. They follow the published events.
     current: pinned::Current,
+    /// Whether the pool and the ledger may lack final payments.
+    hearing: Mutex<Hearing>,
     /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
     pub outcomes: DashMap<Txid, Outcome>,
     events: broadcast::Sender<ViewEvent>,
@@ -164,6 +168,8 @@ pub struct View {
     // Written by validator discovery and its directory (`masternodes/`).
     /// Validators' nodes.
     pub masternodes: DashMap<PublicKey, MasternodeEntry>,
+    /// Number of times that this node has lost its last peer.
+    pub(crate) isolations: Counter,
     /// Offset of the local clock from the validators', in milliseconds. Positive if ahead.
     pub clock_ahead_ms: AtomicI64,
     /// The coming change of the rules, refreshed each second.
@@ -251,6 +257,7 @@ impl View {
             state: ArcSwap::from_pointee(state),
             chain,
             pool: DashMap::new(),
+            hearing: Mutex::new(Hearing::Complete),
             outcomes: DashMap::new(),
             gauges: ArcSwap::from_pointee(Gauges::default()),
             participation: ArcSwap::from_pointee(Vec::new()),
@@ -258,6 +265,7 @@ impl View {
             bootstrap: Arc::default(),
             relay_needs: Arc::default(),
             masternodes: DashMap::new(),
+            isolations: Counter::default(),
             heard: DashMap::new(),
             accused: DashMap::new(),
             listening: ArcSwap::from_pointee(Vec::new()),
@@ -391,14 +399,20 @@ impl View {
     /// Looks up a transaction's status in the pool, the recent outcomes and the blocks.
     #[must_use]
     pub fn outcome(&self, txid: &Txid) -> Option<Outcome> {
+        self.try_outcome(txid).ok().flatten()
+    }
+
+    /// Like [`outcome`](Self::outcome), but a failed read does not pass for an unknown transaction (P-10).
+    pub(crate) fn try_outcome(&self, txid: &Txid) -> Result<Option<Outcome>, StoreError> {
         if let Some(entry) = self.pool.get(txid) {
-            return Some(entry.outcome());
+            return Ok(Some(entry.outcome()));
         }
         if let Some(outcome) = self.outcomes.get(txid) {
-            return Some(outcome.clone());
+            return Ok(Some(outcome.clone()));
         }
-        let height = self.chain.transaction(txid).ok().flatten()?.height;
+        let height = self.chain.transaction(txid)?.map(|stored| stored.height);
         // The ledger has a block before balances do, and the next answer must show a final payment (P-9).
-        (height <= self.state.load().height).then(|| Outcome::new(Status::Committed(height)))
+        let height = height.filter(|height| *height <= self.state.load().height);
+        Ok(height.map(|height| Outcome::new(Status::Committed(height))))
     }
 }

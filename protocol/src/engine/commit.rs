@@ -68,5 +68,8 @@ impl<L: Ledger> Engine<L> {
         payments.on_block(transactions, &mut cx);
         cx.effect(Effect::Event(Event::Round { height: cx.chain.next_height(), round: Round(0) }));
         blocks.begin_height(&mut cx);
+
+        let (gap, _, cx) = self.gap_parts(now, turn);
+        gap.on_block(&block.block.header, &cx);
     }
 }

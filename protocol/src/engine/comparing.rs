@@ -7,8 +7,8 @@ use core::ops::{Deref, DerefMut};
 /// Omits the settings, which compared engines share, and the ledger, which follows from the chain.
 impl<L> Hash for Engine<L> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { tuning: _, chain, ledger: _, signer, detector, peers, payments, blocks, next_status } = self;
-        (chain, signer, detector, peers, payments, blocks, next_status).hash(state);
+        let Self { tuning: _, chain, ledger: _, signer, detector, peers, payments, blocks, gap, next_status } = self;
+        (chain, signer, detector, peers, payments, blocks, gap, next_status).hash(state);
     }
 }
 

@@ -93,6 +93,11 @@ impl Chain {
         self.recent_transactions.contains(txid)
     }
 
+    /// Returns the height of the recent block that has a transaction.
+    pub fn recent_height(&self, txid: &Txid) -> Option<Height> {
+        self.recent_transactions.get(txid).copied()
+    }
+
     /// Returns the transaction that spent an output in a recent block.
     pub fn recent_spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.recent_spends.get(outpoint).copied()

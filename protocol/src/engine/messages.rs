@@ -46,8 +46,13 @@ impl<L: Ledger> Engine<L> {
         now: Time,
         turn: &mut Turn,
     ) {
+        let Some(purpose) = self.peers.take(id) else { return };
+        if let Response::Status(status) = &*response {
+            let voter = if let Purpose::VotesOf(voter) = purpose { Some(voter) } else { None };
+            let (gap, payments, mut cx) = self.gap_parts(now, turn);
+            gap.on_status((id, peer), voter, status, payments, &mut cx);
+        }
         let (payments, blocks, mut cx) = self.parts(now, turn);
-        let Some(purpose) = cx.peers.take(id) else { return };
         match (purpose, response.into_inner()) {
             (Purpose::Poll, Response::Query(answer)) => payments.on_poll_answer(id, Some((peer, answer)), &mut cx),
             (Purpose::Bodies(asked), Response::Transactions(bodies)) => {
@@ -57,7 +62,7 @@ impl<L: Ledger> Engine<L> {
                 batches.into_iter().for_each(|batch| payments.on_vote_batch(Some(peer), batch, &mut cx));
             }
             (Purpose::Blocks(request), Response::Blocks(given)) => cx.on_given_blocks(id, peer, request, given),
-            (Purpose::Status, Response::Status(status)) => {
+            (Purpose::Status | Purpose::VotesOf(_), Response::Status(status)) => {
                 cx.compare_tip(peer, status.tip, status.hash);
                 if status.tip == cx.chain.state.height && cx.signer.awaited().is_none() {
                     on_status(peer, status, payments, blocks, &mut cx);
@@ -179,12 +184,12 @@ fn on_unanswered(id: RequestId, purpose: &Purpose, payments: &mut Payments, cx: 
         Purpose::Poll => payments.on_poll_answer(id, None, cx),
         Purpose::Blocks(_) => cx.on_no_blocks(id),
         Purpose::OwnSignatures(validator) => cx.signer.ask_again(*validator, cx.now),
-        Purpose::Certificates | Purpose::Bodies(_) | Purpose::Status => {}
+        Purpose::Certificates | Purpose::Bodies(_) | Purpose::Status | Purpose::VotesOf(_) => {}
     }
 }
 
 /// Returns this node's tip, and the messages of the current height that the peer may lack (N-6).
-/// During signature recovery (D-18), returns the signatures of the voter instead, as many as fit.
+/// If the request names a voter (D-18, P-10), returns that one's signatures instead, as many as fit.
 fn status_for(request: &StatusRequest, payments: &Payments, blocks: &Blocks, cx: &StepContext<'_>) -> StatusResponse {
     let state = &cx.chain.state;
     let mut status = StatusResponse {

@@ -58,7 +58,8 @@
 //!
 //! The engine itself routes peer [`messages`], fetched blocks ([`following`]), decided blocks
 //! ([`commit`]) and journal records ([`restore`], [`awaiting`]). [`forks`] compares the chain with
-//! those of peers, [`date`] guards block times, and [`comparing`] supports model checking.
+//! those of peers, [`date`] guards block times, [`gap`] finds the payments that the node has missed, and
+//! [`comparing`] supports model checking.
 //!
 //! # The word "commit"
 //!
@@ -77,6 +78,7 @@ mod date;
 mod detector;
 mod following;
 mod forks;
+mod gap;
 mod memory;
 mod messages;
 mod payments;
@@ -114,6 +116,7 @@ use alloc::vec::Vec;
 use blocks::Blocks;
 use context::{Chain, StepContext};
 use detector::Detector;
+use gap::Gap;
 use payments::{Payments, Stage};
 use peers::Peers;
 use signer::Signer;
@@ -130,6 +133,7 @@ pub struct Engine<L> {
     peers: Peers,
     payments: Payments,
     blocks: Blocks,
+    gap: Gap,
     /// Time of the next status request.
     next_status: Time,
 }
@@ -149,6 +153,7 @@ impl<L: Ledger> Engine<L> {
             chain: Chain::new(&config.genesis, state),
             tuning: config.tuning,
             ledger,
+            gap: Gap::default(),
             next_status: Time(0),
         }
     }
@@ -157,6 +162,12 @@ impl<L: Ledger> Engine<L> {
     fn parts<'a>(&'a mut self, now: Time, turn: &'a mut Turn) -> (&'a mut Payments, &'a mut Blocks, StepContext<'a>) {
         let Self { tuning, chain, ledger, signer, detector, peers, payments, blocks, .. } = self;
         (payments, blocks, StepContext { now, chain, ledger, tuning, signer, detector, peers, turn })
+    }
+
+    /// Borrows the gap, with the payments and the context that it reads.
+    fn gap_parts<'a>(&'a mut self, now: Time, turn: &'a mut Turn) -> (&'a mut Gap, &'a Payments, StepContext<'a>) {
+        let Self { tuning, chain, ledger, signer, detector, peers, payments, gap, .. } = self;
+        (gap, payments, StepContext { now, chain, ledger, tuning, signer, detector, peers, turn })
     }
 
     /// Processes one input. Results are added to `turn`, so that one commit can cover many inputs.
@@ -236,6 +247,9 @@ impl<L: Ledger> Engine<L> {
         blocks.request_proposal(&mut cx);
         cx.request_bodies();
         payments.request_lost_votes(&mut cx);
+
+        let (gap, payments, mut cx) = self.gap_parts(now, turn);
+        gap.run(payments, &mut cx);
     }
 
     /// Sets the latest rule set that each validator claims to know (U-4).

@@ -7,6 +7,7 @@ mod dates;
 mod epochs;
 mod evidence;
 mod forks;
+mod gaps;
 mod history;
 mod lost_blocks;
 mod payments;

@@ -63,7 +63,7 @@ impl RunningNetwork {
         Ok(network)
     }
 
-    /// Waits until all nodes are connected to one another, in sync, and able to vote.
+    /// Waits until all nodes are connected to one another, current, and able to vote.
     ///
     /// After each start, a validator asks a quorum what its key has signed, and signs nothing until then
     /// (D-18). That outlasts connecting by up to half a second, for which a payment would wait.
@@ -72,7 +72,8 @@ impl RunningNetwork {
         let is_ready = |node: &Node| {
             let is_caught_up = node.view.synced.load(Ordering::Relaxed) && Heard::of(&node.view).is_quorum();
             let is_recovering = matches!(node.view.gauges.load().signing, Signing::Recovering { .. });
-            node.view.peers.load().len() >= others && (others == 0 || (is_caught_up && !is_recovering))
+            let is_current = is_caught_up && node.view.gap().is_none();
+            node.view.peers.load().len() >= others && (others == 0 || (is_current && !is_recovering))
         };
         let wait = async {
             while !self.nodes.iter().all(is_ready) {

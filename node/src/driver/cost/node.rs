@@ -158,7 +158,7 @@ impl<'a> Node<'a> {
             rebroadcast: Rebroadcast::default(),
         };
         let (decider, mut writer) = consensus.into_stages();
-        let mut event_loop = EventLoop::new(decider, parts.inbox(), view, Arc::clone(peers), Clock::start());
+        let mut event_loop = EventLoop::new(decider, parts.inbox(), view, &handler, Clock::start());
         let mut publisher = Publisher::new(handler, Arc::clone(driver), Clock::start(), event_loop.summary.clone());
         publisher.write(&mut writer, event_loop.start().unwrap()).unwrap();
         event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);

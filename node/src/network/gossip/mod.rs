@@ -4,6 +4,7 @@
 mod bundle;
 mod bytes;
 mod direct;
+mod dropped;
 mod relay;
 mod setup;
 mod short_ids;
@@ -13,12 +14,13 @@ mod votes;
 
 pub use bundle::Bundle;
 pub(crate) use bytes::GossipBytes;
+pub(crate) use dropped::DroppedVotes;
 pub use relay::RelayNeeds;
 pub(super) use setup::{Channel, Gossipsub, gossipsub};
 pub use short_ids::ShortIds;
 pub(crate) use short_ids::lone_batch;
 
-use super::config::NetworkConfig;
+use super::config::{NetworkConfig, SwarmHandles};
 use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
 use super::peers::PeerManager;
 use super::{Counters, Event, GossipId};
@@ -47,10 +49,11 @@ pub(super) struct Gossip {
     verdicts: Verdicts,
     counters: Counters,
     bytes: GossipBytes,
+    dropped_votes: DroppedVotes,
 }
 
 impl Gossip {
-    pub(super) fn new(config: &NetworkConfig, counters: Counters, bytes: GossipBytes) -> Self {
+    pub(super) fn new(config: &NetworkConfig, counters: Counters, handles: &SwarmHandles) -> Self {
         Self {
             relay: Relay::new(&config.keypair.public().to_peer_id(), Arc::clone(&config.relay_needs)),
             short_votes: ShortVotes::default(),
@@ -59,7 +62,8 @@ impl Gossip {
             topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
             verdicts: Verdicts::default(),
             counters,
-            bytes,
+            bytes: handles.gossip_bytes.clone(),
+            dropped_votes: handles.dropped_votes.clone(),
         }
     }
 
@@ -225,6 +229,7 @@ impl Gossip {
         };
         let Some(permit) = manager.peers.permit_for_votes(&peer, bytes.len()) else {
             self.counters.gossip_dropped.inc();
+            self.dropped_votes.note(peer);
             return None;
         };
         Some(Event::Votes { peer, bytes, room: permit })
@@ -247,6 +252,7 @@ impl Gossip {
             Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
             Unpacked::OverQuota => {
                 self.counters.gossip_dropped.inc();
+                self.dropped_votes.note(peer);
                 manager.penalize_over_quota(peer, now);
             }
             Unpacked::Nothing => {}

@@ -3,11 +3,11 @@
 use crate::query::{effect, finality_of, status_of};
 use crate::rpc::bounds::ROUTED_TXIDS_MAX;
 use crate::rpc::shape;
-use crate::view::{Outcome, ViewEvent};
-use hashbrown::HashSet;
+use crate::view::{Outcome, Pool, PoolEntry, ViewEvent};
+use hashbrown::{HashMap, HashSet};
 use jsonrpsee::core::{JsonRawValue, to_json_raw_value};
 use std::borrow::Cow;
-use timecoin_api::{Finality, Movement, NewBlock};
+use timecoin_api::{Finality, Movement, NewBlock, StatusName};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
@@ -49,6 +49,16 @@ pub enum Notification {
 impl Notification {
     pub(super) fn finality(txid: Txid, outcome: &Outcome) -> Self {
         Self::Finality(finality_of(txid, outcome))
+    }
+
+    /// Returns the payment and the status that it reports, unless it is about a block.
+    pub(in crate::rpc) const fn payment(&self) -> Option<(Txid, StatusName)> {
+        match self {
+            Self::Block(_) => None,
+            Self::Finality(Finality { txid, status, .. }) | Self::Movement(Movement { txid, status, .. }) => {
+                Some((*txid, status.status))
+            }
+        }
     }
 }
 
@@ -133,6 +143,22 @@ impl Filter {
         }
     }
 
+    /// Returns the notifications for the final payments of a pool, parents first (P-9).
+    pub(in crate::rpc) fn select_final(&self, pool: &Pool) -> Vec<Notification> {
+        let mut entries: Vec<&PoolEntry> = match self {
+            Self::Blocks => Vec::new(),
+            Self::Finality { wanted: None, .. } => pool.iter().collect(),
+            Self::Finality { wanted: Some(txids), .. } => txids.iter().filter_map(|txid| pool.get(txid)).collect(),
+            Self::Address(owner) => pool.of_owner(*owner).collect(),
+        };
+        entries.retain(|entry| matches!(entry.status, Status::Final(_)));
+        let notification = |entry: &PoolEntry| match self.owner() {
+            Some(owner) => movement(&entry.transaction, &owner, &entry.status),
+            None => Some(Notification::finality(entry.admitted.txid, &entry.outcome())),
+        };
+        parents_first(entries).into_iter().filter_map(notification).collect()
+    }
+
     /// Returns the notifications for a block that is new to the subscriber.
     pub fn select_block(&self, event: &BlockEvent<'_>) -> Vec<Notification> {
         let header = &event.block.block.header;
@@ -155,6 +181,20 @@ impl Filter {
             }
         }
     }
+}
+
+/// Sorts payments by the time of their finality, and those of one turn topologically.
+fn parents_first(mut entries: Vec<&PoolEntry>) -> Vec<&PoolEntry> {
+    entries.sort_by_key(|entry| std::cmp::Reverse(entry.final_at));
+    let mut unsorted: HashMap<Txid, &PoolEntry> = entries.iter().map(|entry| (entry.admitted.txid, *entry)).collect();
+    let mut sorted = Vec::new();
+    while let Some(entry) = entries.pop() {
+        match entry.transaction.body.outpoints().find_map(|input| unsorted.get(&input.txid)) {
+            Some(parent) => entries.extend([entry, *parent]),
+            None => sorted.extend(unsorted.remove(&entry.admitted.txid)),
+        }
+    }
+    sorted
 }
 
 /// Returns the coinbase and the transfers of a block.

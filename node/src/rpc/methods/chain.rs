@@ -7,7 +7,6 @@ use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::params::{BlockId, Verbosity};
 use crate::rpc::shape::{self, hex_of};
 use crate::status::health::warnings;
-use crate::status::quorum::is_cut_off;
 use crate::store::SnapshotSummary;
 use crate::sync::SyncState;
 use crate::view;
@@ -167,7 +166,7 @@ fn chain_info(context: &Context, _: &Args) -> Result<DatedChainInfo, RpcError> {
         txouts: state.utxo_count,
         supply: state.supply,
         // Wallets of earlier releases look only at this.
-        initialblockdownload: !context.synced() || is_cut_off(view),
+        initialblockdownload: !context.is_caught_up(),
         sync: SyncState::of(view).name().to_owned(),
         snapshot: view.fetching.load().as_deref().map(fetching),
         rules: Some(rules(&state.rules.with(&view.genesis.params))),

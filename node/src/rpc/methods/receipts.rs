@@ -47,7 +47,8 @@ async fn get_receipt(context: Arc<Context>, args: Args) -> Result<Receipt, RpcEr
     let not_final = || {
         RpcError::not_found(
             "receipt",
-            "the transaction is unknown, or not final yet: gettransactionfinality says which",
+            "the transaction is unknown, not final yet, or in a block that this node does not have: \
+             gettransactionfinality says which, if it can",
         )
     };
     let Issued { receipt, height, checkpoint } =

@@ -7,7 +7,7 @@ use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSAC
 use crate::rpc::context::Context;
 use crate::rpc::method::Args;
 use crate::rpc::params::{FromParam, HexBytes, describe};
-use crate::view::SubmitError;
+use crate::view::{Outcome, SubmitError};
 use futures::future::join_all;
 use serde_json::Value;
 use std::collections::HashSet;
@@ -16,10 +16,11 @@ use timecoin_api::{Failure, FinalityWithReceipt, Submission, Verdict};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::decode;
-use timecoin_protocol::engine::Refusal;
+use timecoin_protocol::engine::{Refusal, Status};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::fee_ceiling;
 use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::validator::Height;
 
 const FEE_TOO_HIGH: &str = "fee-too-high";
 
@@ -35,12 +36,17 @@ pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<F
     let transaction = decoded(&args.required("hex")?)?;
     let timeout = timeout(&args)?;
     let txid = transaction.txid();
-    match send(&context, transaction, Terms::of(&args)?).await.map_err(NotSent::into_error) {
-        Err(error) if error.code != code::ALREADY_IN_CHAIN => return Err(error),
-        _ => {}
-    }
+    let height = match send(&context, transaction, Terms::of(&args)?).await.map_err(NotSent::into_error) {
+        Ok(_) => None,
+        Err(error) if error.code == code::ALREADY_IN_CHAIN => error.data.get("height").and_then(Value::as_u64),
+        Err(error) => return Err(error),
+    };
     let naming_txid = |error: RpcError| error.with("txid", txid.to_string());
-    let outcome = wait(&context, txid, timeout).await.map_err(naming_txid)?;
+    let outcome = match height {
+        // The block may be pruned, so that waiting would find nothing.
+        Some(height) => context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(Height(height)))),
+        None => wait(&context, txid, timeout).await.map_err(naming_txid)?,
+    };
     with_receipt(&context, current_finality(&context, txid, &outcome), true).await.map_err(naming_txid)
 }
 
@@ -140,7 +146,7 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(txid),
         Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping().into()),
         Err(SubmitError::Busy) => Err(busy(context, txid)),
-        Err(error) => Err(RpcError::refused(&error, context.synced()).with("txid", txid.to_string()).into()),
+        Err(error) => Err(RpcError::refused(&error, context.is_caught_up()).with("txid", txid.to_string()).into()),
     }
 }
 

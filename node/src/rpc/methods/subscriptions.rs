@@ -13,8 +13,8 @@ use timecoin_protocol::hash::Txid;
 const FROM: Param = optional(
     "from",
     "integer",
-    "start height, at most that of the next block: replays stored blocks in order, then continues \
-     without gaps. By default only new events are sent",
+    "start height, at most that of the next block: replays stored blocks in order, and the final payments \
+     that are in no block, then continues without gaps. By default only new events are sent",
 );
 const SUBSCRIPTION: Param = required("subscription", "integer|string", "the subscription id");
 

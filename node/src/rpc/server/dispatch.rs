@@ -18,7 +18,10 @@ use axum::http::StatusCode;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// Duration of a call after which the node checks once more that it is current.
+const CURRENT_CHECK_AGE_MAX: Duration = Duration::from_millis(100);
 
 /// An admitted client.
 pub(super) struct Caller {
@@ -118,7 +121,9 @@ impl Caller {
         let answer = self.call(method, details, request.params(), exchange).await;
         let mut answer = answer.map_err(|error| error.naming_blocks(&self.context.view.chain));
         if let Some(is_current) = is_current {
-            answer = marked(answer, is_current);
+            // A call may wait for minutes, in which the node can lose its peers.
+            let has_waited = started.elapsed() >= CURRENT_CHECK_AGE_MAX;
+            answer = marked(answer, is_current && (!has_waited || why_not_current(&self.context.view).is_none()));
         }
         if self.amount_texts
             && let Ok(result) = &mut answer

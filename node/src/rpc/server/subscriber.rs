@@ -1,6 +1,6 @@
 //! WebSocket subscriptions. Each is a task with its own position in the event stream. One that lags
 //! too far is closed with a reason, unless it has a start height, in which case it resumes from
-//! stored blocks.
+//! stored blocks and the final payments of the pool.
 
 use super::sink::Sink;
 use crate::query::{RpcError, code, trace_ancestor, with_receipt};
@@ -12,10 +12,11 @@ use crate::rpc::methods::define::{answer, cost};
 use crate::rpc::methods::subscriptions::filter;
 use crate::rpc::table::SCHEMAS;
 use crate::view::ViewEvent;
+use hashbrown::HashSet;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_api::ResumeHeight;
+use timecoin_api::{ResumeHeight, StatusName};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, CommittedBlock};
@@ -92,7 +93,10 @@ impl Feed {
 
 /// An accepted subscription.
 pub(super) struct Subscriber {
-    filter: Filter,
+    filter: Arc<Filter>,
+    /// Payments that were replayed from the pool, until they are committed. The feed may still hold their earlier
+    /// statuses.
+    replayed_final: HashSet<Txid>,
     progress: Option<Progress>,
     feed: Feed,
     sink: Sink,
@@ -108,7 +112,7 @@ impl Subscriber {
             let owner = filter.owner();
             context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
         }
-        Ok(Self { filter, progress, feed, sink, context })
+        Ok(Self { filter: Arc::new(filter), replayed_final: HashSet::new(), progress, feed, sink, context })
     }
 
     /// Sends notifications until the client unsubscribes or lags, or the node stops.
@@ -138,7 +142,7 @@ impl Subscriber {
                     None => self.bridge_gap(1).await?,
                 },
             }
-            if let (Filter::Finality { wanted: None, .. }, Feed::All(subscription)) = (&self.filter, &self.feed)
+            if let (Filter::Finality { wanted: None, .. }, Feed::All(subscription)) = (&*self.filter, &self.feed)
                 && subscription.is_empty()
                 && let Some(pause) = pause(self.context.view.subscribers())
             {
@@ -147,13 +151,25 @@ impl Subscriber {
         }
     }
 
-    /// Reports the blocks that are already on the chain, if the subscription has a start height.
+    /// Reports the stored blocks, and then the final payments that are in no block, if the subscription has a
+    /// start height.
     async fn replay(&mut self) -> Result<(), RpcError> {
-        let owner = self.filter.owner();
         while let Some(Progress { next, .. }) = self.progress {
             self.sink.client.pay_when_able(cost::READ as usize).await;
-            let read = self.context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
-            let Some((block, txids)) = read else { break };
+            let filter = Arc::clone(&self.filter);
+            // One read sees one state, so no payment can slip from the pool into a block that is not replayed.
+            let read = self.context.blocking(move |context| {
+                let block = next_block(context, filter.owner().as_ref(), next)?;
+                let pooled = if block.is_none() { filter.select_final(&context.pinned().pool) } else { Vec::new() };
+                Ok((block, pooled))
+            });
+            let (block, pooled) = read.await?;
+            let Some((block, txids)) = block else {
+                let txids = pooled.iter().filter_map(Notification::payment).map(|(txid, _)| txid).collect();
+                self.send(pooled).await?;
+                self.replayed_final = txids;
+                break;
+            };
             let Block { header, transactions, .. } = &block.block;
             let fees = transactions.iter().filter_map(|transfer| transfer.body.fee()).map(Amount::units).sum();
             let event = BlockEvent { block: &block, txids: &txids, fees: Amount(fees) };
@@ -191,14 +207,19 @@ impl Subscriber {
         if !self.advance(origin).await? {
             return Ok(());
         }
-        match self.filter.select_shared(event) {
+        match self.filter.select_shared(event).filter(|_| self.replayed_final.is_empty()) {
             Some(notification) => self.notify(notification.get()).await,
             None => self.send(self.filter.select(event)).await,
         }
     }
 
-    async fn send(&self, notifications: Vec<Notification>) -> Result<(), RpcError> {
+    async fn send(&mut self, notifications: Vec<Notification>) -> Result<(), RpcError> {
         for notification in notifications {
+            match notification.payment() {
+                Some((txid, StatusName::Committed)) => _ = self.replayed_final.remove(&txid),
+                Some((txid, _)) if self.replayed_final.contains(&txid) => continue,
+                _ => {}
+            }
             let text = match notification {
                 Notification::Block(block) => self.text(&block)?,
                 Notification::Movement(mut movement) => {
@@ -207,7 +228,7 @@ impl Subscriber {
                 }
                 Notification::Finality(mut finality) => {
                     trace_ancestor(&self.context.view, &mut finality.status);
-                    let wants_receipt = matches!(self.filter, Filter::Finality { receipts: true, .. });
+                    let wants_receipt = matches!(*self.filter, Filter::Finality { receipts: true, .. });
                     self.text(&with_receipt(&self.context, finality, wants_receipt).await?)?
                 }
             };

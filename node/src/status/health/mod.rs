@@ -12,7 +12,7 @@ use crate::network::Reach;
 use crate::status::liveness::Liveness;
 use crate::status::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
 use crate::status::sync_state::SyncState;
-use crate::view::{TipAge, View};
+use crate::view::{GapCause, TipAge, View};
 use axum::http::StatusCode;
 use check::{Check, CheckStatus};
 use std::sync::atomic::Ordering;
@@ -36,6 +36,7 @@ struct Facts {
     height: u64,
     interval_ms: u64,
     sync: SyncState,
+    gap: Option<GapCause>,
     peers: usize,
     /// Unreachable bootstrap addresses, each with the reason.
     unreachable: Vec<String>,
@@ -228,6 +229,7 @@ impl Facts {
             height: state.height.0,
             interval_ms: view.genesis.params.block_interval_ms,
             sync: SyncState::of(view),
+            gap: view.gap(),
             peers: view.peers.load().len(),
             unreachable: unreachable(view),
             heard: Heard::of(view),
@@ -243,10 +245,15 @@ impl Facts {
     }
 
     fn why_not_current(&self) -> Option<String> {
+        self.outage().or_else(|| self.gap.map(|cause| cause.to_string()))
+    }
+
+    /// Returns the reason for which this node does not follow the network, if there is one.
+    fn outage(&self) -> Option<String> {
         let fails = |check: Check| check.outcome == CheckStatus::Failed;
         if self.is_cut_off {
             Some("it has no peers".to_owned())
-        } else if fails(self.sync()) {
+        } else if self.sync != SyncState::Following {
             Some(format!("it is {}", self.sync))
         } else if fails(self.quorum()) {
             Some(format!("it hears only {} % of the voting weight", self.heard.percent()))
@@ -263,6 +270,10 @@ impl Facts {
     }
 
     fn sync(&self) -> Check {
+        // During an outage, another text has the cause, and waiting may not help.
+        if let Some(cause) = self.gap.filter(|_| self.outage().is_none()) {
+            return Check::new("sync", false, format!("{cause}; it waits for the validators' votes or a new block"));
+        }
         let text = match &self.sync {
             SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
             // The check `peers` fails for this.

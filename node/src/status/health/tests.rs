@@ -26,6 +26,7 @@ fn well() -> Facts {
         height: 7,
         interval_ms: 30_000,
         sync: SyncState::Following,
+        gap: None,
         peers: 3,
         unreachable: Vec::new(),
         heard: Heard { weight: Weight(4), total: Weight(4), quorum: Weight(3), missing: Vec::new() },
@@ -65,6 +66,7 @@ fn a_node_that_is_not_current_says_why_and_is_not_ready() {
             "it hears only 50 % of the voting weight",
         ),
         (Facts { tip_age: stored(301_000), ..well() }, "no block has followed block 7 in time"),
+        (Facts { gap: Some(GapCause::Start), ..well() }, "it may have missed payments before it started"),
     ] {
         assert_eq!(facts.why_not_current().as_deref(), Some(reason));
         assert_eq!(report(facts).status(), StatusCode::SERVICE_UNAVAILABLE);

@@ -102,10 +102,10 @@ pub async fn show(
     let frame = site.live_frame(root, "", site.version(&subject));
     let Some(progress) = Progress::of(&site.context, txid).await? else {
         let text = "This node does not know it. It may never have been sent, was rejected and forgotten, or is in a block that \
-                    this node does not have. A node that has just started may learn of it only with the next block.";
+                    this node does not have. A node that is not current may also have missed it.";
         let gaps = site.context.view.chain.gaps();
         let text = if gaps.is_empty() { text.to_owned() } else { format!("{text} It lacks {gaps}.") };
-        return Ok(site.missing(root, "There is no such payment", &text, &txid.to_string()));
+        return Ok(site.missing(root, "This payment is unknown here", &text, &txid.to_string()));
     };
     let found = site.context.blocking(move |context| find(context, &txid)).await?;
     let (title, body) = match found {

@@ -53,7 +53,7 @@ fn place_of(context: &Reader, id: Txid) -> std::result::Result<Option<String>, R
     if let Some(height) = height_of(context, &BlockHash(id.0))? {
         return Ok(Some(format!("block/{height}")));
     }
-    if context.view.outcome(&id).is_some() {
+    if context.view.try_outcome(&id)?.is_some() {
         return Ok(Some(format!("payment/{id}")));
     }
     let is_validator = context.view.state.load().is_validator(&PublicKey(id.0));

@@ -263,7 +263,9 @@ impl Payments {
 
 /// Returns the reason for an input's absence.
 fn missing(txid: &Txid, input: OutPoint, cx: &mut StepContext<'_>) -> Refusal {
-    match (cx.committed_at(txid), cx.chain.recent_spender(&input)) {
+    // Pruning makes the ledger forget a payment that is still a recent spender. It must not conflict with itself.
+    let height = cx.chain.recent_height(txid).or_else(|| cx.committed_at(txid));
+    match (height, cx.chain.recent_spender(&input).filter(|by| by != txid)) {
         (Some(height), _) => Refusal::Committed(height),
         (None, Some(by)) => Refusal::SpentByFinal { outpoint: input, by },
         (None, None) => Refusal::MissingInput(input),

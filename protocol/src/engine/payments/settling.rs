@@ -98,7 +98,11 @@ impl Payments {
             }
             invalid.extend(form(&entry.transaction, state).err().map(|error| (txid, RejectReason::Invalid(error))));
         }
-        self.pool.select(|_, _| true).iter().for_each(|txid| self.pool.reopen(txid));
+        for txid in self.pool.select(|_, _| true) {
+            self.pool.reopen(&txid);
+            // All its votes of the new epoch may have come early, and found no room.
+            self.remind_follower(txid, cx);
+        }
         invalid.iter().for_each(|(txid, reason)| self.drop_family(txid, reason, cx));
         cx.effect(Effect::Event(Event::Epoch { epoch: state.epoch, start: state.epoch_start }));
         take(&mut self.batches).ahead

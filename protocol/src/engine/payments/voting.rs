@@ -179,6 +179,12 @@ impl Payments {
         // A proposal may wait for this certificate, even if the payment is not in the pool.
         self.has_new_data |= has_advanced || !self.pool.contains(txid);
         let Some(entry) = self.pool.get(txid).filter(|_| has_advanced) else { return };
+        // The parents are final for the voters (F-8), so any that is not final here has lost its votes.
+        for parent in &entry.parents {
+            if self.lacks_votes(parent) {
+                self.reminders.insert((cx.now, *parent));
+            }
+        }
         if stage == Stage::Prepared {
             // We follow the certificate even if we are locked to the other spend. That spend can no longer get a
             // quorum, and Commit votes of all sides may be needed.
@@ -237,8 +243,8 @@ impl Payments {
         self.reminders.insert((now.plus_ms(VOTER_TIMEOUT_MS), txid));
     }
 
-    /// Sets a reminder for an admitted payment with votes, if this node does not vote.
-    fn remind_follower(&mut self, txid: Txid, cx: &StepContext<'_>) {
+    /// Sets a reminder for an admitted payment that may have votes, if this node does not vote.
+    pub(super) fn remind_follower(&mut self, txid: Txid, cx: &StepContext<'_>) {
         if cx.signing_index().is_none() && self.pool.contains(&txid) {
             self.reminders.insert((cx.now.plus_ms(FOLLOWER_TIMEOUT_MS), txid));
         }

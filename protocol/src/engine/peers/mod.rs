@@ -35,10 +35,11 @@ pub(super) use bodies::GOSSIP_GRACE_MS;
 use super::api::{Destination, Effect, Time};
 use super::context::StepContext;
 use super::{RequestId, earlier};
+use crate::bitmap::Bitmap;
 use crate::hash::Txid;
 use crate::keys::PublicKey;
-use crate::validator::Height;
-use crate::wire::{BlocksRequest, Request};
+use crate::validator::{Height, Round};
+use crate::wire::{BlocksRequest, Request, StatusRequest};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bodies::Bodies;
@@ -65,6 +66,8 @@ pub(super) enum Purpose {
     Status,
     /// Signatures by our key that the given validator holds (D-18).
     OwnSignatures(PublicKey),
+    /// The given validator's own votes for payments that are in no block (P-10).
+    VotesOf(PublicKey),
 }
 
 /// Requests in flight, and data still to be requested.
@@ -87,6 +90,11 @@ impl Peers {
             self.votes_asked_at = None;
         }
         Some(purpose)
+    }
+
+    /// Returns the id of the next request. Ids rise.
+    pub const fn next_id(&self) -> RequestId {
+        RequestId(self.next)
     }
 
     /// Notes that an answer is arriving.
@@ -127,7 +135,7 @@ impl Peers {
 impl StepContext<'_> {
     /// Sends a request.
     pub fn request(&mut self, purpose: Purpose, to: Destination, request: Request) -> RequestId {
-        let id = RequestId(self.peers.next);
+        let id = self.peers.next_id();
         self.peers.next += 1;
         self.peers.pending.insert(id, (purpose, self.now));
         // Expire old requests: a full queue may have dropped their failure notice.
@@ -138,6 +146,18 @@ impl StepContext<'_> {
         }
         self.effect(Effect::Request(id, to, request));
         id
+    }
+
+    /// Asks the node of the validator `holder` for the signatures of `voter` that it has (N-6).
+    pub fn request_signatures(&mut self, purpose: Purpose, holder: PublicKey, voter: PublicKey) {
+        let request = StatusRequest {
+            tip: self.chain.state.height,
+            round: Round(0),
+            seals: Bitmap::default(),
+            evidence: Bitmap::default(),
+            voter: Some(voter),
+        };
+        self.request(purpose, Destination::Validator(holder), Request::Status(request));
     }
 
     /// Asks for votes about transactions (F-6).

@@ -3,14 +3,11 @@
 //! together with its vote history.
 
 use super::Signer;
-use crate::bitmap::Bitmap;
 use crate::engine::Time;
-use crate::engine::api::Destination;
 use crate::engine::context::StepContext;
 use crate::engine::peers::Purpose;
 use crate::keys::PublicKey;
-use crate::validator::{Epoch, Height, Round, ValidatorSet, Weight};
-use crate::wire::{Request, StatusRequest};
+use crate::validator::{Epoch, Height, ValidatorSet, Weight};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -108,16 +105,8 @@ impl StepContext<'_> {
         recovery.not_before.extend(chosen.iter().map(|key| (*key, again)));
         recovery.next_asked = first.saturating_add(RECOVERY_ASKED_MAX);
         recovery.next_at = self.now.plus_ms(RECOVERY_INTERVAL_MS);
-        let request = StatusRequest {
-            tip: self.chain.state.height,
-            round: Round(0),
-            seals: Bitmap::default(),
-            evidence: Bitmap::default(),
-            voter: Some(own),
-        };
         for key in chosen {
-            let request = Request::Status(request.clone());
-            self.request(Purpose::OwnSignatures(key), Destination::Validator(key), request);
+            self.request_signatures(Purpose::OwnSignatures(key), key, own);
         }
     }
 

@@ -1,0 +1,148 @@
+//! Notices when the validators' votes may not have reached this node, which opens a gap (`SPEC.md` P-10).
+//!
+//! One vote is enough to learn of a payment, since the engine requests the rest (F-6). So a node misses nothing
+//! while it keeps up with the chain and has one *source* of votes without a break. Its sources are the connected
+//! nodes of validators or, without any, the peers that relay their votes. Strangers that come and go are neither,
+//! and cannot open a gap.
+//!
+//! A quiet network looks like a dead link. But a node asks for a status every few seconds (N-22), so the
+//! answers serve as a heartbeat.
+
+use super::tags::PeerTags;
+use crate::clock::{BEHIND_MS_MAX, date};
+use crate::masternodes::Directory;
+use crate::status::quorum::{Heard, is_own_quorum};
+use crate::store::LedgerStore;
+use crate::sync::PeerHeights;
+use crate::view::{GapCause, Hearing, Heartbeat};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use timecoin_protocol::engine::{Engine, PeerTag, Signing, Time};
+use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::validator::Height;
+
+/// Interval between checks while all is well, in milliseconds. A check visits every validator.
+const CHECK_INTERVAL_MS: u64 = 100;
+/// Time without a new block or a peer's word that there is none, after which the link counts as dead, in
+/// milliseconds. It covers the 2.5 s between the requests of an idle node, and a round trip of 3 s.
+const SILENCE_MS_MAX: u64 = 6_000;
+
+/// Watches the connections and the driver's own pace, and reports gaps to the engine.
+pub(super) struct GapDetector {
+    directory: Arc<Directory>,
+    peers: Arc<PeerTags>,
+    checked: Heartbeat,
+    /// The reason for which the last check failed.
+    obstacle: Option<GapCause>,
+    /// The event that opened the last gap.
+    cause: Option<GapCause>,
+    /// The sources at the last check. A peer that reconnects gets a new tag.
+    sources: Vec<PeerTag>,
+    /// Whether the connected validators had over a third of the weight, so that each final payment needs one of them.
+    has_weak_quorum: bool,
+    /// The peers that have sent votes for the latest blocks, each with our tip at that time.
+    relays: BTreeMap<PeerTag, Height>,
+    /// Last time at which a peer had no block that this node lacked, besides one that may be on its way.
+    level_at: Time,
+}
+
+impl GapDetector {
+    pub fn new(directory: Arc<Directory>, peers: Arc<PeerTags>) -> Self {
+        Self {
+            checked: directory.view().heartbeat(),
+            directory,
+            peers,
+            obstacle: Some(GapCause::Start),
+            cause: Some(GapCause::Start),
+            sources: Vec::new(),
+            has_weak_quorum: false,
+            relays: BTreeMap::new(),
+            level_at: Time(0),
+        }
+    }
+
+    pub fn note_block_vote(&mut self, peer: PeerTag, own_tip: Height) {
+        self.relays.insert(peer, own_tip);
+    }
+
+    pub fn note_status(&mut self, peer_tip: Height, own_tip: Height, now: Time) {
+        if peer_tip <= own_tip.next() {
+            self.level_at = now;
+        }
+    }
+
+    /// Tells the engine whether votes have arrived without a break. Call it before each turn.
+    pub fn check(&mut self, now: Time, engine: &mut Engine<LedgerStore>, peer_heights: &PeerHeights) {
+        let beat = self.directory.view().heartbeat();
+        let interruption = self.checked.gap_until(beat);
+        if self.obstacle.or(interruption).is_none() && beat.millis_since(self.checked) < CHECK_INTERVAL_MS {
+            return;
+        }
+        self.checked = beat;
+        let is_unbroken = self.renew_sources(engine.chain_state());
+        if self.is_needed_for_finality(engine) {
+            (self.obstacle, self.cause, self.level_at) = (None, None, now);
+            return engine.set_hearing(now, true);
+        }
+        let event = interruption.or((!is_unbroken).then_some(GapCause::LostVotes));
+        self.obstacle = self.obstacle(now, engine.chain_state(), peer_heights);
+        if let Some(cause) = event.or(self.obstacle) {
+            self.cause.get_or_insert(cause);
+            engine.set_hearing(now, false);
+        }
+        engine.set_hearing(now, self.obstacle.is_none());
+    }
+
+    /// Returns the state after a turn, for readers.
+    pub fn hearing(&mut self, engine: &Engine<LedgerStore>) -> Hearing {
+        self.cause.take_if(|_| !engine.has_gap());
+        match self.cause {
+            _ if self.is_needed_for_finality(engine) => Hearing::Complete,
+            Some(cause) => Hearing::Gap(cause),
+            None => Hearing::UpTo(self.checked),
+        }
+    }
+
+    /// Returns whether this node's validator is a quorum by itself. Its journal then has every final payment.
+    fn is_needed_for_finality(&self, engine: &Engine<LedgerStore>) -> bool {
+        is_own_quorum(engine.validators(), self.directory.view().validator)
+            && !matches!(engine.signing(), Signing::Disabled(_))
+    }
+
+    /// Finds the present sources. Returns whether one has delivered all its votes since the last check.
+    fn renew_sources(&mut self, state: &ChainState) -> bool {
+        let overflowed = self.directory.view().swarm.dropped_votes.take();
+        let is_intact = |tag: &PeerTag| self.peers.peer(*tag).is_some_and(|peer| !overflowed.contains(&peer));
+        let is_unbroken = self.sources.iter().any(is_intact);
+        // The remaining validators may be cut off together with this node.
+        let has_weak_quorum = state.validators.has_honest(self.directory.connected_weight(&state.validators));
+        let has_lost_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum) && !has_weak_quorum;
+
+        // Votes for a block may arrive only after it, or not at all if a status has brought them first.
+        self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
+        let weighted = state.validators.members().iter().filter(|member| !member.weight.is_seat());
+        let nodes = weighted.filter_map(|member| self.directory.node_of(&member.key));
+        self.sources = nodes.filter_map(|peer| self.peers.known(&peer)).collect();
+        if self.sources.is_empty() {
+            self.sources.extend(self.relays.keys());
+        }
+        is_unbroken && !has_lost_quorum
+    }
+
+    /// Returns the reason for which votes may be getting lost now, if there is one.
+    fn obstacle(&self, now: Time, state: &ChainState, peer_heights: &PeerHeights) -> Option<GapCause> {
+        let view = self.directory.view();
+        // A block that is dated far ahead shows only that our clock is behind.
+        let tip_age_ms = date().millis().abs_diff(state.time_ms);
+        // Peers may lie about their heights, so a new block overrules them.
+        let is_tip_new = state.height.0 > 0 && tip_age_ms <= view.new_block_age_ms_max().max(BEHIND_MS_MAX);
+        if !is_tip_new && !peer_heights.is_caught_up(state.height, false) {
+            Some(GapCause::Behind)
+        } else if self.level_at.plus_ms(SILENCE_MS_MAX) < now && tip_age_ms > SILENCE_MS_MAX {
+            Some(GapCause::Silence)
+        } else {
+            let is_heard = self.has_weak_quorum || state.validators.has_honest(Heard::of(view).weight);
+            (self.sources.is_empty() || !is_heard).then_some(GapCause::LostVotes)
+        }
+    }
+}
