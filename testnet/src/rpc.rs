@@ -150,14 +150,28 @@ impl NodeClient {
         self.client.request(method, params).await.map_err(|error| self.failure(method, error))
     }
 
+    /// Calls a method. Returns its result, or the `data` of an error that says "unknown" or "not yet".
+    pub(crate) async fn result_or_denial(&self, method: &'static str, params: Value) -> Result<Value, CallError> {
+        let params = Params::new(&params).map_err(|error| CallError::Answer { method, why: error.to_string() })?;
+        self.client.request(method, params).await.or_else(|error| match self.node.failure(error) {
+            RpcFailure::Refused(no) if no.reason().starts_with("unknown-") || no.reason() == "timeout" => Ok(no.data),
+            failure => Err(failure.into()),
+        })
+    }
+
     /// Subscribes to status changes of these transactions, at this node.
     ///
     /// # Errors
     /// [`CallError`]
     pub async fn subscribe_finality(&self, txids: &[Txid]) -> Result<Subscription<Standing>, CallError> {
+        self.subscribe_finality_with(json!([txids])).await
+    }
+
+    /// Calls `subscribefinality` with all its parameters.
+    pub(crate) async fn subscribe_finality_with(&self, params: Value) -> Result<Subscription<Standing>, CallError> {
         const METHOD: &str = "subscribefinality";
-        let params = Params::new(&json!([txids]))
-            .map_err(|error| CallError::Answer { method: METHOD, why: error.to_string() })?;
+        let params =
+            Params::new(&params).map_err(|error| CallError::Answer { method: METHOD, why: error.to_string() })?;
         let subscribed = self.client.subscribe(METHOD, params, "unsubscribefinality").await;
         subscribed.map_err(|error| self.failure(METHOD, error))
     }

@@ -133,3 +133,12 @@ fn answers_about_money_are_those_of_one_state_while_nodes_are_killed_p_9() {
     let readers = &report["readers"];
     assert!(readers["answers"].as_u64() > Some(0) && readers["faults"] == serde_json::json!({}), "{readers}");
 }
+
+#[test]
+fn followers_deny_no_payment_after_a_kill_a_stop_a_cut_off_and_a_pause_p_10() {
+    let mut chaos = timecoin_harness::command(crate::support::TESTNET);
+    chaos.args("chaos --nodes=2 --followers=2 --seconds=12 --rate=8 --block-time=3000 --seed=5 --json=-".split(' '));
+    let report = timecoin_harness::run(chaos.arg("--timed").arg(crate::support::timed())).ok().json();
+    assert!(report["readers"]["answers"].as_u64() > Some(100), "{report}");
+    assert!(report["gaps"]["after_restart"]["count"].as_u64() >= Some(2), "{report}");
+}

@@ -177,7 +177,8 @@ async fn join(fleet: &Fleet, cluster: &ClusterOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-fn prepare(directory: &Path) -> std::io::Result<()> {
+/// Creates the empty directory of a follower.
+pub(super) fn prepare(directory: &Path) -> std::io::Result<()> {
     if directory.exists() {
         std::fs::remove_dir_all(directory)?;
     }

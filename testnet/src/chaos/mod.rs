@@ -2,14 +2,17 @@
 //!
 //! `faults` draws the faults from a seed, and `fleet` injects them. Meanwhile `traffic` runs a
 //! `courier` that retries each payment and a `witness` that records every claim of finality.
-//! Optional `readers` check the answers about money. Then `settle` waits for all payments, the checks
+//! Optional `readers` check the answers about money, also with the oracle for `denials`. With
+//! `followers`, the faults hit those instead. Then `settle` waits for all payments, the checks
 //! of [`load`](crate::load) run, and `report` summarizes. [`run`](run()) ties these together.
 
 mod courier;
 mod dates;
+mod denials;
 mod drills;
 mod faults;
 mod fleet;
+mod followers;
 mod halts;
 mod logs;
 mod readers;

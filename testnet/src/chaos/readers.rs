@@ -1,8 +1,11 @@
-//! Keeps the readers of the [bank test](crate::load::bank) at nodes that stop and start.
+//! Keeps the readers of the [bank test](crate::load::bank) and of the [oracle](super::denials) at nodes that stop and start.
 
+use super::denials::Oracle;
 use super::fleet::Doors;
 use crate::load::bank::{Group, Reader, Readers, Readings};
 use crate::rpc::CallError;
+use rand::SeedableRng as _;
+use rand_chacha::ChaCha12Rng;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -11,11 +14,13 @@ use tokio_util::sync::CancellationToken;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts `count` readers, spread over the nodes.
-pub(super) fn start(group: Group, doors: &Doors, count: usize, seed: u64) -> Readers {
+pub(super) fn start(group: Group, oracle: &Arc<Oracle>, doors: &Doors, count: usize, seed: u64) -> Readers {
     let group = Arc::new(group);
     let mut readers = Readers::default();
     for (node, number) in (0..doors.len()).cycle().take(count).zip(0..) {
-        readers.spawn(|stop| follow(Arc::clone(&group), Arc::clone(doors), node, seed.wrapping_add(number), stop));
+        let seed = seed.wrapping_add(number);
+        readers.spawn(|stop| follow(Arc::clone(&group), Arc::clone(doors), node, seed, stop));
+        readers.spawn(|stop| question(Arc::clone(oracle), Arc::clone(doors), node, seed, stop));
     }
     readers
 }
@@ -33,15 +38,38 @@ async fn follow(
     while !stop.is_cancelled() {
         if let Some(client) = doors.get(node).and_then(|door| door.borrow().clone()) {
             let mut reader = Reader::new(client, node, Arc::clone(&group), seed.wrapping_add(readings.answers));
-            match reader.run(&stop).await {
-                Ok(()) | Err(CallError::Unreachable { .. }) => {}
-                Err(error) => {
-                    reader.readings.expect(error.reason() == "stopping", "a running node answers", || error.to_string())
-                }
+            if let Err(error) = reader.run(&stop).await {
+                note_failure(&error, &mut readings);
             }
             readings.add(reader.readings);
         }
         tokio::time::sleep(PAUSE).await;
     }
     Ok(readings)
+}
+
+/// Lets the oracle check a node whenever it runs.
+async fn question(
+    oracle: Arc<Oracle>,
+    doors: Doors,
+    node: usize,
+    seed: u64,
+    stop: CancellationToken,
+) -> Result<Readings, CallError> {
+    let mut readings = Readings::default();
+    let mut rng = ChaCha12Rng::seed_from_u64(seed);
+    while !stop.is_cancelled() {
+        if let Some(client) = doors.get(node).and_then(|door| door.borrow().clone())
+            && let Err(error) = oracle.check(&client, 0, &mut rng, &mut readings).await
+        {
+            note_failure(&error, &mut readings);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(readings)
+}
+
+fn note_failure(error: &CallError, readings: &mut Readings) {
+    let is_down = matches!(error.reason(), "unreachable" | "stopping");
+    readings.expect(is_down, "a running node answers", || error.to_string());
 }

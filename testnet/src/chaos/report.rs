@@ -2,6 +2,7 @@
 
 use super::drills::{AnyDrill, Drill};
 use super::faults::Kind;
+use super::followers::Gaps;
 use super::halts::Accident;
 use crate::load::Latency;
 use crate::load::bank::Readings;
@@ -182,12 +183,17 @@ pub(crate) struct WithReadings {
     pub(crate) report: Report,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) readers: Option<Readings>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) gaps: Option<Gaps>,
 }
 
 impl fmt::Display for WithReadings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(readings) = &self.readers {
             writeln!(f, "{readings}")?;
+        }
+        if let Some(gaps) = &self.gaps {
+            writeln!(f, "{gaps}")?;
         }
         self.report.fmt(f)
     }

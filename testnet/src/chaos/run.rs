@@ -3,6 +3,7 @@
 use super::drills::{AnyDrill, Drill};
 use super::faults::Faults;
 use super::fleet::Fleet;
+use super::followers::Followers;
 use super::logs::complaints;
 use super::report::{Report, Tally, WithReadings};
 use super::traffic::{Outcome, Traffic};
@@ -11,7 +12,6 @@ use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::load::Shape;
 use crate::load::bank::{GROUP_ACCOUNTS_MAX, Readers, Readings};
-use futures::future::OptionFuture;
 use std::time::{Duration, Instant};
 
 /// Share of payments that spend an output that is not yet in a block.
@@ -55,7 +55,7 @@ pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, 
 pub async fn run_for_blocks(cluster: &ClusterOptions, options: &Options, blocks: u64) -> Result<Report, Failure> {
     let mut run = Run::start(cluster, *options, 0).await?;
     run.height_min = run.fleet.height().await + blocks;
-    Ok(Box::pin(run.finish(cluster, &[])).await?.report)
+    Ok(Box::pin(run.finish(cluster, &[], 0)).await?.report)
 }
 
 /// Like [`run`], with one of `drills` in turn after each episode. Each runs at least once.
@@ -76,21 +76,23 @@ pub async fn run_with_any_drills(
     options: &Options,
     drills: &[AnyDrill],
 ) -> Result<Report, Failure> {
-    Ok(run_with_readers(cluster, options, drills, 0).await?.report)
+    Ok(run_with_readers(cluster, options, drills, 0, 0).await?.report)
 }
 
-/// Like [`run_with_any_drills`], while `readers` clients check the answers about money.
+/// Like [`run_with_any_drills`], while `readers` clients check the answers about money. With `followers`,
+/// the faults hit that many further nodes instead of the validators.
 pub(crate) async fn run_with_readers(
     cluster: &ClusterOptions,
     options: &Options,
     drills: &[AnyDrill],
     readers: usize,
+    followers: usize,
 ) -> Result<WithReadings, Failure> {
     // Drills use short epochs, and the checks need all blocks: validators must not skip any.
     let archive = (!drills.is_empty()).then(|| "node.archive=true".to_owned());
     let settings = cluster.settings.iter().cloned().chain(archive).collect();
     let cluster = &ClusterOptions { settings, ..cluster.clone() };
-    Box::pin(Run::start(cluster, *options, readers).await?.finish(cluster, drills)).await
+    Box::pin(Run::start(cluster, *options, readers).await?.finish(cluster, drills, followers)).await
 }
 
 struct Run {
@@ -124,14 +126,33 @@ impl Run {
         Ok(Self { options, fleet, tally: Tally::default(), traffic, readers, endpoints, height_min: 0 })
     }
 
-    async fn finish(mut self, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<WithReadings, Failure> {
+    async fn finish(
+        mut self,
+        cluster: &ClusterOptions,
+        drills: &[AnyDrill],
+        followers: usize,
+    ) -> Result<WithReadings, Failure> {
         let begin = Instant::now();
-        self.faults(begin, cluster, drills).await?;
+        let mut readings: Option<Readings> = None;
+        let gaps = if followers > 0 {
+            let Options { seed, seconds, .. } = self.options;
+            let stage = Followers { cluster, peers: self.fleet.addresses(), oracle: &self.traffic.oracle, seed };
+            Some(
+                stage
+                    .run(followers, begin + Duration::from_secs(seconds), readings.insert(Readings::default()))
+                    .await?,
+            )
+        } else {
+            self.faults(begin, cluster, drills).await?;
+            None
+        };
         let seconds = begin.elapsed().as_secs_f64();
 
         let Outcome { payments, blocks, mut violations } = self.traffic.finish(self.options.settle).await?;
-        let readers = OptionFuture::from(self.readers.map(Readers::finish)).await.transpose()?;
-        violations.extend(readers.iter().flat_map(Readings::violations));
+        if let Some(readers) = self.readers {
+            readings.get_or_insert_default().add(readers.finish().await?);
+        }
+        violations.extend(readings.iter().flat_map(Readings::violations));
         for (log, node) in self.fleet.logs().iter().zip(1..) {
             violations.extend(complaints(node, log)?);
         }
@@ -148,7 +169,7 @@ impl Run {
             blocks,
             violations,
         };
-        Ok(WithReadings { report, readers })
+        Ok(WithReadings { report, readers: readings, gaps })
     }
 
     /// Runs episodes until the duration, the kill count and the height are reached.

@@ -1,6 +1,7 @@
 //! Sends payments while nodes fail, and checks their outcomes.
 
 use super::courier::Couriers;
+use super::denials::Oracle;
 use super::fleet::{Doors, clients, greatest_height};
 use super::report::Payments;
 use super::{readers, settle, witness};
@@ -23,6 +24,7 @@ use tokio::task::{JoinHandle, JoinSet};
 pub struct Traffic {
     doors: Doors,
     board: Arc<Board>,
+    pub(super) oracle: Arc<Oracle>,
     couriers: Arc<Couriers>,
     sending: JoinHandle<()>,
     /// Witness tasks, aborted on drop.
@@ -66,17 +68,18 @@ impl Traffic {
         let signed = sign(&plan, &coins, &keys, &endpoints.genesis_hash, fee_rate)?;
         let board = Arc::new(Board::new(plan, &signed, doors.len()));
         let couriers = Couriers::new(Arc::clone(&board), Arc::clone(&doors), &signed);
+        let oracle = Arc::new(Oracle { board: Arc::clone(&board), signed });
         let first_height = greatest_height(&doors).await + 1;
         let witnesses = witness::listen(&doors, &board);
         let readers = if count > 0 {
             let group = Group::read(&nodes, Arc::clone(&board), &keys, &coins, fee_rate).await?;
-            Some(readers::start(group, &doors, count, shape.seed))
+            Some(readers::start(group, &oracle, &doors, count, shape.seed))
         } else {
             None
         };
         board.begin();
         let sending = tokio::spawn(Arc::clone(&couriers).run());
-        Ok((Self { doors, board, couriers, sending, witnesses, first_height }, readers))
+        Ok((Self { doors, board, oracle, couriers, sending, witnesses, first_height }, readers))
     }
 
     /// Returns the records of the payments.
@@ -96,7 +99,7 @@ impl Traffic {
     /// # Errors
     /// A node does not answer. Violations are in the outcome instead.
     pub async fn finish(self, settle: Duration) -> Result<Outcome, Failure> {
-        let Self { doors, board, couriers, sending, witnesses, first_height } = self;
+        let Self { doors, board, couriers, sending, witnesses, first_height, .. } = self;
         let deadline = Instant::now() + settle;
         let all_sent = ended(sending, deadline).await;
         let clients = clients(&doors)?;

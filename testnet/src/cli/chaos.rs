@@ -19,6 +19,7 @@ use timecoin_node::signals::StopSignals;
     testnet chaos --drills logs,dates,joins --block-time 200 --epoch-blocks 5\n  \
     testnet chaos --drills lost-data,future-date --seconds 30\n  \
     testnet chaos --drills strangers,bond-without-node --block-time 200 --epoch-blocks 5\n  \
+    testnet chaos --followers 4 --block-time 4000 --epoch-blocks 2 --seconds 180\n  \
     testnet chaos --nodes 4 --seconds 600 --kills 100 --rate 50 --double-spends 0.05 --json chaos.json\n\n\
     Most episodes affect less than a third of the nodes, and the network continues. Some affect more, up to all,\n\
     and the network must halt and recover by itself. The seed chooses the nodes, the fault and its duration.\n\
@@ -47,6 +48,10 @@ pub struct ChaosArgs {
     /// Clients that check the answers about money during the faults, spread over the nodes.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=64))]
     readers: u8,
+    /// Followers that prune, restart and lose their peers, and must deny no final payment. The validators then have
+    /// no faults.
+    #[arg(long, conflicts_with_all = ["kills", "drills"], value_parser = clap::value_parser!(u8).range(2..=32))]
+    followers: Option<u8>,
     /// Seed for faults and load; random by default.
     #[arg(long)]
     seed: Option<u64>,
@@ -68,8 +73,9 @@ impl ChaosArgs {
         let settings = vec!["rpc.unsafe_methods=true".to_owned()];
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };
         eprintln!("{} nodes, {} s, seed {}", cluster.nodes, options.seconds, options.seed);
+        let followers = self.followers.map_or(0, usize::from);
         let report = tokio::select! {
-            report = Box::pin(run_with_readers(&cluster, &options, &self.drills, self.readers.into())) => report,
+            report = Box::pin(run_with_readers(&cluster, &options, &self.drills, self.readers.into(), followers)) => report,
             () = stop.requested() => return Err(Failure::Interrupted),
         };
         if report.as_ref().map_or(true, |checked| !checked.report.violations.is_empty()) {

@@ -38,6 +38,10 @@ pub struct SetFigures {
     pub keyless_runs: u64,
     /// Snapshots that nodes fetched, since their peers had pruned the next block.
     pub snapshots: u64,
+    /// Gaps that nodes closed after a start (P-10).
+    pub gaps: u64,
+    /// Final payments that a node lacked after its gap, since a proposer or a faulty validator left them out.
+    pub payments_missed: u64,
     /// Largest share of a set in force that had no node or had vanished, in parts per thousand.
     pub absent_permille: u64,
     /// Seeds in which liars came to hold a third of a set. Such a run ends when the set takes effect.
@@ -63,6 +67,8 @@ impl SetFigures {
         self.restores += other.restores;
         self.keyless_runs += other.keyless_runs;
         self.snapshots += other.snapshots;
+        self.gaps += other.gaps;
+        self.payments_missed += other.payments_missed;
         self.absent_permille = self.absent_permille.max(other.absent_permille);
         self.lost_to_liars.extend(other.lost_to_liars);
         self.lost_to_liars.sort_unstable();
@@ -76,7 +82,7 @@ impl SetFigures {
         self.lost_to_liars.len() + self.without_quorum.len()
     }
 
-    fn rows(&self) -> [(&'static str, u64); 17] {
+    fn rows(&self) -> [(&'static str, u64); 19] {
         [
             ("epochs under rule set 3", self.epochs),
             ("steps of weight gained", self.steps_up),
@@ -92,6 +98,8 @@ impl SetFigures {
             ("backups restored", self.restores),
             ("runs without the key", self.keyless_runs),
             ("snapshots fetched", self.snapshots),
+            ("gaps closed", self.gaps),
+            ("payments missing after a gap", self.payments_missed),
             ("most absent weight, per thousand", self.absent_permille),
             ("runs ended: a third lies", self.lost_to_liars.len() as u64),
             ("runs halted: a third is faulty", self.without_quorum.len() as u64),

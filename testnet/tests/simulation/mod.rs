@@ -53,6 +53,8 @@ fn nothing_is_violated_under_faults() {
     assert!(report.caught * 4 > report.contradicted * 3 && report.removed * 4 > report.caught * 3, "{report}");
     // Some of them withdraw their bonds, which burns a part (L-12).
     assert!(report.burned > 0, "{report}");
+    // Each start is a gap (P-10).
+    assert!(sets.gaps > 300, "{sets}");
     // Nodes fail with several turns in flight (D-1).
     assert!(sets.turns_lost > 50, "{sets}");
     let faults = [

@@ -1,5 +1,6 @@
 //! Invariants checked after every step and at the end of a run.
 
+mod denials;
 mod evidence;
 mod log;
 mod members;
@@ -13,6 +14,7 @@ use super::node::Node;
 use super::report::{Invariant, Report, Violation};
 use super::scenario::Scenario;
 use super::workload::Workload;
+use denials::Denials;
 use evidence::Accusations;
 use members::Member;
 use nodes::Marks;
@@ -38,7 +40,8 @@ pub(super) struct Checks {
     money: BTreeMap<Height, (u64, u64)>,
     bodies: BTreeMap<Txid, Arc<Transaction>>,
     winners: BTreeMap<OutPoint, Txid>,
-    finals: BTreeSet<Txid>,
+    pub finals: BTreeSet<Txid>,
+    denials: Denials,
     /// The hash and the payments of each block.
     blocks: BTreeMap<Height, (BlockHash, Vec<Txid>)>,
     pub sets: Sets,
@@ -70,6 +73,7 @@ impl Checks {
             bodies: BTreeMap::new(),
             winners: BTreeMap::new(),
             finals: BTreeSet::new(),
+            denials: Denials::default(),
             blocks: BTreeMap::new(),
             sets: Sets::new(genesis),
             said: Said::default(),
@@ -222,6 +226,7 @@ impl Checks {
     }
 
     fn status(&mut self, node: usize, txid: Txid, status: &Status, now: Time) -> Checked {
+        self.denies_nothing(node, txid, status, now)?;
         match status {
             Status::Final(path) => {
                 self.note_finality(&txid, *path, now);

@@ -294,6 +294,9 @@ impl Node {
         consensus.set_date_offset(self.clock.shows(now), self.date_offset_ms);
         let effects = consensus.start(self.clock.shows(now))?;
         let (mut decider, writer) = consensus.into_stages();
+        // Each start is a gap, and messages arrive at once.
+        decider.engine.set_hearing(self.clock.shows(now), false);
+        decider.engine.set_hearing(self.clock.shows(now), true);
         decider.engine.delegate_blocks(self.executor_transactions_min);
         self.life = Some(Life { decider, pending: VecDeque::new(), writer, executions: VecDeque::new(), reader });
         Ok((effects, history))

@@ -316,6 +316,7 @@ impl World {
                             "node {index} stopped cleanly, and its log is another one at the next start"
                         ));
                     }
+                    self.checks.opens_gap(index, self.now);
                     // Check the blocks first, since the node may have crashed before reporting one.
                     self.checks.catch_up(index, &self.nodes[index])?;
                     if !self.nodes[index].is_set_back && self.nodes[index].awaited_tip().is_none() {

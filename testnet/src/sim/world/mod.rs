@@ -51,6 +51,8 @@ const EPOCHS_MIN: u64 = 2;
 const HALT_MS: u64 = 15_000;
 /// Delay before a wallet resubmits a payment, in milliseconds.
 const RESUBMIT_MS: u64 = 1_500;
+/// Delay before a final payment is sent again, in milliseconds.
+const RESUBMIT_FINAL_MS: u64 = 15_000;
 
 #[derive(Debug)]
 enum Happening {
@@ -311,19 +313,20 @@ impl World {
     }
 
     /// Submits a payment to one node after another until it is settled. A node may lack its parent,
-    /// or crash before gossiping it.
+    /// or crash before gossiping it. A final payment is sent again now and then, as by a payer in doubt (P-10).
     fn submit(&mut self, index: usize) {
         let submission = self.workload.submissions[index].clone();
         // Submit the second side of a double spend even if the first is already final.
         let is_first = !std::mem::replace(&mut self.workload.submissions[index].handed_in, true);
         self.workload.outstanding -= usize::from(is_first);
-        if !is_first && self.checks.has_ended(&submission.transaction) {
+        let is_final = self.checks.finals.contains(&submission.transaction.txid());
+        if !is_first && !is_final && self.checks.has_ended(&submission.transaction) {
             return;
         }
         self.checks.submitted(&submission.transaction, self.now);
         let node = submission.node;
         self.workload.submissions[index].node = self.next_honest(node + 1);
-        self.after_ms(RESUBMIT_MS, Happening::Submit(index));
+        self.after_ms(if is_final { RESUBMIT_FINAL_MS } else { RESUBMIT_MS }, Happening::Submit(index));
         let txid = submission.transaction.txid().0;
         self.trace.note(self.now, (node, txid), || format!("n{node} gets {} from its wallet", short(&txid)));
         let source = Source::Local(ReplyTag(self.next_tag()));

@@ -3,7 +3,7 @@
 
 use super::{Happening, World};
 use crate::sim::disk::{FileName, Loss};
-use crate::sim::node::{History, Tidied};
+use crate::sim::node::{History, Node, Tidied};
 use crate::sim::report::{Fault, Invariant};
 use crate::sim::trace::short;
 use timecoin_node::bounds::{DRIVER_INPUTS_MAX, TURN_INPUTS_MAX};
@@ -48,6 +48,8 @@ impl World {
         let count = node.inbox.len().min(TURN_INPUTS_MAX);
         let inputs: Vec<Input> = node.inbox.drain(..count).collect();
         let was_awaiting = node.awaited_tip().is_some();
+        let tip = |node: &Node| node.engine().map(|engine| engine.chain_state().height);
+        let tip_before = tip(node);
         let outcome = node.turn(now, inputs);
         if node.speaks() {
             node.real_history = None;
@@ -75,6 +77,8 @@ impl World {
                 self.checks.remembers(index, &History::of(engine))?;
             }
             self.checks.stands(index, node)?;
+            let are_answers_true = self.habits.is_empty() && !self.nodes.iter().any(|node| node.is_set_back);
+            self.checks.closes_gap(index, node, are_answers_true && tip(node) == tip_before)?;
         }
         self.plan_next_turn(index);
         self.write(index)
