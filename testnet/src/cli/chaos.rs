@@ -19,7 +19,7 @@ use timecoin_node::signals::StopSignals;
     testnet chaos --drills logs,dates,joins --block-time 200 --epoch-blocks 5\n  \
     testnet chaos --drills lost-data,future-date --seconds 30\n  \
     testnet chaos --drills strangers,bond-without-node --block-time 200 --epoch-blocks 5\n  \
-    testnet chaos --followers 4 --block-time 4000 --epoch-blocks 2 --seconds 180\n  \
+    testnet chaos --followers 4 --rate 10 --seconds 70\n  \
     testnet chaos --nodes 4 --seconds 600 --kills 100 --rate 50 --double-spends 0.05 --json chaos.json\n\n\
     Most episodes affect less than a third of the nodes, and the network continues. Some affect more, up to all,\n\
     and the network must halt and recover by itself. The seed chooses the nodes, the fault and its duration.\n\
