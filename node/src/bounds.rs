@@ -293,7 +293,7 @@ pub const BLOCK_REQUESTS_PER_SECOND_MAX: u32 = 200;
 /// Status requests allowed per peer and second, with a burst of twice that.
 pub const STATUS_REQUESTS_PER_SECOND_MAX: u32 = 100;
 /// Signature recovery requests allowed per peer and second, with a burst of twice that. A response
-/// may hold 4 MiB each of votes and seals. An honest validator sends at most two per second (D-18).
+/// may hold 4 MiB each of votes and seals. An honest node sends two per second for D-18, and two for P-10.
 pub const VOTER_REQUESTS_PER_SECOND_MAX: u32 = 4;
 
 // ---- verifiers and driver -----------------------------------------------------------------

@@ -146,3 +146,6 @@ impl GapDetector {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

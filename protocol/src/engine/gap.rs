@@ -44,7 +44,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Interval between rounds of requests, in milliseconds. Stays within the request quota of a peer (N-16).
+/// Interval between rounds of requests, in milliseconds. Leaves half of a peer's quota (N-16) to signature recovery.
 const ASK_INTERVAL_MS: u64 = 500;
 /// Maximum number of validators asked in one round. The gap may come from overload, which answers would worsen.
 const ASKED_MAX: usize = 8;
@@ -54,8 +54,10 @@ const ASKED_MAX: usize = 8;
 pub(super) enum Gap {
     #[default]
     Closed,
-    /// Votes may still be getting lost.
-    Open,
+    /// Votes may still be getting lost. The time of the next requests stays, so that a flapping link causes no more.
+    Open {
+        ask_at: Time,
+    },
     Closing(Closing),
 }
 
@@ -80,14 +82,19 @@ impl<L: Ledger> Engine<L> {
     #[doc(hidden)]
     pub fn set_hearing(&mut self, now: Time, is_hearing: bool) {
         if !is_hearing {
-            self.gap = Gap::Open;
-        } else if matches!(self.gap, Gap::Open) {
+            let ask_at = match &self.gap {
+                Gap::Closed => now,
+                Gap::Open { ask_at } => *ask_at,
+                Gap::Closing(closing) => closing.ask_at.unwrap_or(now.plus_ms(ASK_INTERVAL_MS)),
+            };
+            self.gap = Gap::Open { ask_at };
+        } else if let Gap::Open { ask_at } = self.gap {
             self.gap = Gap::Closing(Closing {
                 since: now,
                 first_request: self.peers.next_id(),
                 level_at: None,
                 missing: BTreeMap::new(),
-                ask_at: Some(now),
+                ask_at: Some(ask_at),
                 next_asked: 0,
             });
         }
@@ -106,8 +113,7 @@ impl Gap {
     /// requests ensures a call twice a second.
     pub fn run(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         let Self::Closing(closing) = self else { return };
-        // Signature recovery has the same quota, and must not wait.
-        if closing.ask_at.is_some_and(|at| at <= cx.now) && !cx.signer.is_recovering() {
+        if closing.ask_at.is_some_and(|at| at <= cx.now) {
             closing.ask(payments, cx);
         }
         let mut weight = Weight(0);
@@ -159,7 +165,7 @@ impl Gap {
 impl Closing {
     fn ask(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         self.ask_at = Some(cx.now.plus_ms(ASK_INTERVAL_MS));
-        if let Some((own, index)) = cx.signer.public().zip(cx.signing_index()) {
+        if let Some((own, index)) = cx.signer.public().zip(cx.own_index()).filter(|_| !cx.signer.is_suspended()) {
             self.note_votes(own, &payments.newest_of(index), Destination::Any, payments, cx);
         }
         // A validator whose payments are still missing is asked again, since its answer renews the requests for them.

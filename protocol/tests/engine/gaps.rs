@@ -48,6 +48,8 @@ fn a_gap_closes_once_the_payments_that_a_third_of_the_weight_voted_for_are_final
 fn answers_that_are_old_or_ahead_or_cut_close_no_gap_p_10() {
     let mut node = Node::new(0);
     let before = hear_again(&mut node);
+    assert_eq!(hear_again(&mut node), [], "a second outage does not hasten the requests");
+    node.now = node.now.plus_ms(500);
     let asked = hear_again(&mut node);
     for (id, answer) in [
         (before[0], empty_status()),

@@ -49,6 +49,8 @@ fn a_flipped_bit_in_a_block_is_never_served_and_a_peer_mends_it_d_27() {
         let follower = Node::start(&mut chain.archive(NAME));
         let payment = || chain.ask(NAME, &follower, "getrawtransaction", json!([chain.paid[OLD].txid()]));
         assert_eq!(payment()["error"]["data"]["reason"], "storage", "{}", payment());
+        let status = chain.ask(NAME, &follower, "gettransactionfinality", json!([chain.paid[OLD].txid()]));
+        assert_eq!(status["error"]["data"]["reason"], "storage", "it must not be called unknown (P-10): {status}");
         let health = follower.await_health("[-] blocks: damaged on the disk: block");
         assert!(health.contains("[+] database: ") && follower.metric("timecoin_damaged_blocks") > 0, "{health}");
         chain.network.await_log(NAME, &format!("block {height} is damaged (wrong checksum"));

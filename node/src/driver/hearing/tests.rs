@@ -1,0 +1,108 @@
+//! The events that open a gap at a follower of four validators (P-10).
+
+use super::*;
+use crate::store::Store;
+use crate::view::{MasternodeEntry, View};
+use libp2p::PeerId;
+use timecoin_protocol::bounds::BOND_UNITS_MIN;
+use timecoin_testkit::{bond, devnet, key};
+
+struct Follower {
+    detector: GapDetector,
+    state: ChainState,
+    validators: [PeerId; 4],
+    _directory: tempfile::TempDir,
+}
+
+impl Follower {
+    /// Returns a follower that has been connected to all validators since its last check.
+    fn new() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let keys = [0, 1, 2, 3].map(|number| key(1, number).public());
+        let genesis = Arc::new(devnet("gaps", 60, keys.map(|key| bond(key, BOND_UNITS_MIN))));
+        let opened = Store::open(directory.path(), &genesis).unwrap();
+        let calls = tokio::sync::mpsc::channel(1).0;
+        let view = View::new(genesis, None, PeerId::random(), opened.state.clone(), opened.reader, Time(0), calls);
+        let validators = keys.map(|key| {
+            let peer = PeerId::random();
+            view.masternodes.insert(key, MasternodeEntry { peer, addresses: Vec::new(), announced_ms: 0 });
+            peer
+        });
+        let detector = GapDetector::new(Arc::new(Directory::new(Arc::new(view))), Arc::default());
+        let mut follower = Self { detector, state: opened.state, validators, _directory: directory };
+        follower.connect(&validators);
+        assert!(!follower.is_unbroken(), "it had no source before");
+        follower
+    }
+
+    fn connect(&self, peers: &[PeerId]) {
+        for peer in peers {
+            self.detector.directory.peer_ready(*peer);
+            self.detector.peers.of(*peer);
+        }
+    }
+
+    fn disconnect(&self, peers: &[PeerId]) {
+        for peer in peers {
+            self.detector.directory.peer_gone(peer);
+            self.detector.peers.forget(peer);
+        }
+    }
+
+    fn drop_votes(&self, peers: &[PeerId]) {
+        peers.iter().for_each(|peer| self.detector.directory.view().swarm.dropped_votes.note(*peer));
+    }
+
+    fn is_unbroken(&mut self) -> bool {
+        self.detector.renew_sources(&self.state)
+    }
+}
+
+#[test]
+fn dropped_votes_open_a_gap_only_if_they_are_of_all_sources() {
+    let mut follower = Follower::new();
+    follower.drop_votes(&[PeerId::random()]);
+    follower.drop_votes(&follower.validators[1..]);
+    assert!(follower.is_unbroken());
+    follower.drop_votes(&follower.validators);
+    assert!(!follower.is_unbroken());
+    assert!(follower.is_unbroken());
+}
+
+#[test]
+fn losing_the_validators_opens_a_gap_although_another_peer_stays() {
+    let mut follower = Follower::new();
+    follower.connect(&[PeerId::random()]);
+    follower.disconnect(&follower.validators);
+    follower.connect(&follower.validators);
+    assert!(!follower.is_unbroken(), "they were away between two checks");
+    follower.disconnect(&follower.validators[..2]);
+    assert!(follower.is_unbroken());
+    follower.disconnect(&follower.validators[2..3]);
+    assert!(!follower.is_unbroken(), "the last one may be cut off too");
+}
+
+/// Regression test: a node that was connected again before the driver's next turn was current for a moment.
+#[test]
+fn readers_see_the_loss_of_the_last_peer_before_the_driver_does() {
+    let follower = Follower::new();
+    let view = follower.detector.directory.view();
+    view.show_hearing(Hearing::UpTo(view.heartbeat()));
+    follower.disconnect(&follower.validators);
+    follower.connect(&follower.validators);
+    assert!(view.gap().is_some());
+}
+
+/// Regression test: on a slow link, a node that had reached an old claim was current while it was far behind.
+#[test]
+fn a_claim_that_the_node_is_level_expires() {
+    let Follower { mut detector, state, _directory, .. } = Follower::new();
+    let mut heights = PeerHeights::default();
+    heights.note(PeerTag(0), state.height, |_| true);
+    let answered = Time(0).plus_ms(60_000);
+    detector.note_status(state.height, state.height, answered);
+    assert_eq!(detector.obstacle(answered.plus_ms(6_000), &state, &heights), None);
+    assert_eq!(detector.obstacle(answered.plus_ms(6_001), &state, &heights), Some(GapCause::Silence));
+    heights.note(PeerTag(0), Height(2), |_| true);
+    assert_eq!(detector.obstacle(answered, &state, &heights), Some(GapCause::Behind));
+}
