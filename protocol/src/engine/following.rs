@@ -72,6 +72,7 @@ impl<L: Ledger> Engine<L> {
             blocks.recognize_commit(&block, &mut cx);
         }
         let Some(Some(delta)) = turn.note(self.validate_decided(&block)) else { return false };
+        self.gap.on_fetched_block();
         self.commit((block, Arc::new(delta)), now, turn);
         if self.replay_awaited(turn) {
             self.resume(now, turn);

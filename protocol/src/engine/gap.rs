@@ -148,6 +148,13 @@ impl Gap {
         }
     }
 
+    /// Notes that the next block had to be fetched. It may be old, if the peer that seemed level was behind too.
+    pub const fn on_fetched_block(&mut self) {
+        if let Self::Closing(closing) = self {
+            closing.level_at = None;
+        }
+    }
+
     /// Closes the gap if another node has proposed the new tip since votes arrive again.
     pub fn on_block(&mut self, header: &Header, cx: &StepContext<'_>) {
         let Self::Closing(closing) = self else { return };

@@ -211,6 +211,10 @@ fn status_for(request: &StatusRequest, payments: &Payments, blocks: &Blocks, cx:
             status.epoch = Epoch(u64::MAX);
         }
     } else if let Some(voter) = &request.voter {
+        if cx.signer.is_own(voter) && cx.signer.is_suspended() {
+            // Our vote history may lack votes, so our list must not close a peer's gap (P-10).
+            status.epoch = Epoch(u64::MAX);
+        }
         (status.proposals, status.votes) = blocks.signed_by(voter, cx);
         if let Some(index) = cx.chain.validators().index_of(voter) {
             status.seals = blocks.seals_of(index);
