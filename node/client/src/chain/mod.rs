@@ -133,7 +133,17 @@ impl Chain {
     /// # Errors
     /// The node has no receipt, or [`Error::Unproven`] if its receipt does not prove this payment.
     pub async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<Proof, Error> {
-        let (mut receipt, proven) = self.fetch(txid, checkpoint).await?;
+        let (receipt, proven) = self.fetch(txid, checkpoint).await?;
+        self.proof_for_others(receipt, proven, checkpoint).await
+    }
+
+    /// Completes a receipt that has passed [`check`](Self::check), so that it can be handed to others.
+    pub(crate) async fn proof_for_others(
+        &self,
+        mut receipt: Receipt,
+        proven: Proven,
+        checkpoint: Option<u64>,
+    ) -> Result<Proof, Error> {
         let is_anchored = checkpoint.map_or(self.network.kind == NetworkKind::Mainnet, |height| height > 0);
         let anchor = receipt.path.get(..1).filter(|_| is_anchored).and_then(|path| self.last_of(path));
         if let Some(anchor) = &anchor {

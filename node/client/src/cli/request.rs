@@ -16,8 +16,9 @@ use timecoin_protocol::amount::Amount;
 
 /// Exit code of `status --exit-code` for a request that was not paid in full and in time.
 const UNPAID: u8 = 6;
-/// Longest wait for a node's time. Without it, this machine's clock is used.
-const DATING_WAIT: Duration = Duration::from_secs(2);
+/// Longest wait for a node's time, after which this machine's clock is used. A TLS connection and two
+/// calls take up to five round trips, which may last 1.5 s each.
+const DATING_WAIT: Duration = Duration::from_secs(10);
 
 /// Connects to the node. The cutoffs of requests are kept, so that later commands count the same payments.
 async fn connect(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Chain, Error> {

@@ -24,7 +24,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 
 /// Number of receipts that are fetched at once.
-const PROOFS_AT_ONCE: usize = 99;
+pub(crate) const PROOFS_AT_ONCE: usize = 99;
 /// The last millisecond of the year 9999. Later dates have no text.
 const DATE_MS_MAX: u64 = 253_402_300_799_999;
 

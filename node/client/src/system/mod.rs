@@ -24,8 +24,9 @@ use storage::Storage;
 
 /// Interval between WebSocket pings. A connection that is silent for two of them is dead.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
-/// Time allowed for opening a watcher's subscription. Without one, the watcher polls.
-const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time allowed for opening a watcher's subscription: with TLS up to four round trips, which may last
+/// 1.5 s each. Without a subscription, the watcher polls.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns the system's date, in milliseconds since 1970 UTC.
 pub(crate) fn now_ms() -> u64 {

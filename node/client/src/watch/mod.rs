@@ -3,6 +3,7 @@
 //! The watcher lists the transactions since its last block, again and again. A subscription only
 //! says when to do so, so a lost notification costs time and no payment.
 
+mod backlog;
 #[cfg(not(target_family = "wasm"))]
 mod deliver;
 mod delivery;

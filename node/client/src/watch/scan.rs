@@ -1,5 +1,6 @@
 //! One pass over the transactions since the last one: lists, proves and reports them, oldest first.
 
+use super::backlog::Backlog;
 use super::delivery::Delivery;
 use super::progress::{Coverage, Progress};
 use super::{Declined, Incoming, Watcher};
@@ -71,12 +72,13 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         let listing = Self::list(chain, owners, self.progress.from).await?;
         let tip = listing.view.info.blocks.0;
         let saved_from = self.progress.from;
+        let mut backlog = self.backlog(&listing, |entry| !self.progress.is_reported(&entry.txid));
         for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
             if self.progress.is_reported(&entry.txid) {
                 self.progress.mark(entry.txid, entry.height);
                 continue;
             }
-            let (is_delivered, height) = self.report(entry, &own, &own, self.progress.from).await?;
+            let (is_delivered, height) = self.report(&mut backlog, entry, &own, &own, self.progress.from).await?;
             self.progress.mark(entry.txid, height);
             // The list is complete only up to its tip.
             if entry.height == height {
@@ -122,11 +124,10 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
                 });
             }
             let new = new.iter().copied().collect();
+            let mut backlog = self.backlog(&listing, |entry| self.has_passed(entry));
             for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
-                if entry.height.is_some_and(|height| height < self.progress.from)
-                    || self.progress.is_reported(&entry.txid)
-                {
-                    self.report(entry, own, &new, start).await?;
+                if self.has_passed(entry) {
+                    self.report(&mut backlog, entry, own, &new, start).await?;
                 }
             }
         }
@@ -134,10 +135,22 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         self.progress.save(self.chain.host()).await
     }
 
+    /// Returns whether the watcher's progress is beyond a transaction.
+    fn has_passed(&self, entry: &Entry) -> bool {
+        entry.height.is_some_and(|height| height < self.progress.from) || self.progress.is_reported(&entry.txid)
+    }
+
+    /// Returns the final transactions of a list that are due, oldest first.
+    fn backlog(&self, listing: &Listing, is_due: impl Fn(&Entry) -> bool) -> Backlog {
+        let due = listing.entries.iter().rev().filter(|entry| entry.is_final() && is_due(entry));
+        Backlog::new(due.map(|entry| entry.txid).collect(), self.watcher.checkpoint)
+    }
+
     /// Proves a transaction and reports its payments to the `wanted` addresses, unless its block is
     /// below `from`. Returns whether there were any, and the proven height.
     async fn report(
         &mut self,
+        backlog: &mut Backlog,
         entry: &Entry,
         own: &BTreeSet<Owner>,
         wanted: &BTreeSet<Owner>,
@@ -145,7 +158,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     ) -> Result<(bool, Option<u64>), Error> {
         let (chain, txid) = (self.chain, entry.txid);
         // The list only says which receipts to ask for.
-        let proof = chain.receipt(txid, self.watcher.checkpoint).await?;
+        let proof = backlog.receipt(chain, txid).await?;
         let (body, height) = (&proof.receipt.payment, proof.proven.height.map(|height| height.0));
         let (mut sums, internal) = incomes(body, own);
         sums.retain(|owner, _| wanted.contains(owner));

@@ -109,6 +109,28 @@ fn paying_a_link_takes_four_round_trips_and_a_balance_two() {
     assert_eq!(lines.map(count), [2, 4, 2, 3, 3]);
 }
 
+/// Regression test: each payment cost a round trip.
+#[test]
+fn a_watcher_fetches_the_receipts_of_a_backlog_together() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let txids = ["1", "2", "3"].map(|amount| net.send(ANN, &shop, amount));
+    let node = net.port.address();
+    let largest_batch = Arc::new(AtomicUsize::new(0));
+    let noted = Arc::clone(&largest_batch);
+    let url = serve(move |stream, head, request| {
+        if head.starts_with("GET") {
+            return respond(stream, 404, &json!({}));
+        }
+        noted.fetch_max(request.to_string().matches("getreceipt").count(), SeqCst);
+        respond(stream, 200, &forward(node, head, &request)?)
+    });
+    let mut watch = net.command(&format!("--rpc {url} watch {shop} --progress p --from 1 --exec true"));
+    let line = Process::start(&mut watch).line().unwrap();
+    assert!(txids.iter().any(|txid| line == format!("{txid} reported")), "{line}");
+    assert_eq!(largest_batch.load(SeqCst), txids.len());
+}
+
 #[test]
 fn a_password_in_the_url_is_never_shown() {
     let (home, down) = (tempfile::tempdir().unwrap(), Port::reserve());
