@@ -36,15 +36,15 @@ pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<F
     let transaction = decoded(&args.required("hex")?)?;
     let timeout = timeout(&args)?;
     let txid = transaction.txid();
-    let height = match send(&context, transaction, Terms::of(&args)?).await.map_err(NotSent::into_error) {
+    let height = match send(&context, transaction, Terms::of(&args)?).await {
         Ok(_) => None,
-        Err(error) if error.code == code::ALREADY_IN_CHAIN => error.data.get("height").and_then(Value::as_u64),
-        Err(error) => return Err(error),
+        Err(NotSent::Committed(height, _)) => Some(height),
+        Err(not_sent) => return Err(not_sent.into_error()),
     };
     let naming_txid = |error: RpcError| error.with("txid", txid.to_string());
     let outcome = match height {
         // The block may be pruned, so that waiting would find nothing.
-        Some(height) => context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(Height(height)))),
+        Some(height) => context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(height))),
         None => wait(&context, txid, timeout).await.map_err(naming_txid)?,
     };
     with_receipt(&context, current_finality(&context, txid, &outcome), true).await.map_err(naming_txid)
@@ -90,12 +90,14 @@ impl Terms {
 enum NotSent {
     /// It was not checked, and may be sent again (P-8).
     Busy(RpcError),
+    /// It is in the block of this height already.
+    Committed(Height, RpcError),
     Refused(RpcError),
 }
 
 impl NotSent {
     fn into_error(self) -> RpcError {
-        let (Self::Busy(error) | Self::Refused(error)) = self;
+        let (Self::Busy(error) | Self::Committed(_, error) | Self::Refused(error)) = self;
         error
     }
 }
@@ -146,7 +148,13 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         Ok(_) | Err(SubmitError::Refused(Refusal::Known)) => Ok(txid),
         Err(_) if context.stop.is_cancelled() => Err(RpcError::stopping().into()),
         Err(SubmitError::Busy) => Err(busy(context, txid)),
-        Err(error) => Err(RpcError::refused(&error, context.is_caught_up()).with("txid", txid.to_string()).into()),
+        Err(cause) => {
+            let error = RpcError::refused(&cause, context.is_caught_up()).with("txid", txid.to_string());
+            Err(match cause {
+                SubmitError::Refused(Refusal::Committed(height)) => NotSent::Committed(height, error),
+                _ => NotSent::Refused(error),
+            })
+        }
     }
 }
 
