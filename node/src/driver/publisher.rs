@@ -102,18 +102,16 @@ impl Publisher {
             }
         }
         // A gap shows before the state of its turn, and ends only after the payments that it hid (P-10).
-        for note in &notes {
-            if let Note::Hearing(gap @ Hearing::Gap(_)) = note {
-                view.show_hearing(*gap);
-            }
-        }
-        let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..) | Note::Hearing(_));
+        let (gap, last_hearing) = hearings(&notes);
+        gap.into_iter().for_each(|gap| view.show_hearing(gap));
+        let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));
         let (answers, changes): (Vec<_>, Vec<_>) = notes.into_iter().partition(is_answer);
         // Readers see the new chain state together with all that these turns did to the pool (P-9).
         let change = view.begin_change();
         changes.into_iter().for_each(|note| self.apply(note, &effects));
         self.perform(effects);
         drop(change);
+        last_hearing.into_iter().for_each(|hearing| view.show_hearing(hearing));
         answers.into_iter().for_each(|note| self.apply(note, &[]));
         if let Some(held) = self.summary.hold.as_ref().filter(|_| !self.is_holding) {
             self.is_holding = true;
@@ -135,7 +133,7 @@ impl Publisher {
                 self.handler.readers.show(&summary);
                 self.summary = *summary;
             }
-            Note::Hearing(hearing) => self.handler.view.show_hearing(hearing),
+            Note::Hearing(_) => {} // shown around the other notes
             Note::DateOffset(offset_ms) => self.handler.readers.date_offset_ms = offset_ms,
             Note::Processed(id) => self.handler.view.queued_gossip.remove(id),
             Note::Caller(number, admission) => self.handler.callers.insert(number, admission),
@@ -174,5 +172,25 @@ impl Publisher {
             block_delay_ms: date().millis().saturating_sub(state.time_ms.saturating_add(params.block_interval_ms)),
             caught_up_since: peer_heights.none_ahead_at().map(|at| at.elapsed()),
         }
+    }
+}
+
+/// Returns the first gap in a group of turns, and its last word. An earlier word could hide a later gap.
+fn hearings(notes: &[Note]) -> (Option<Hearing>, Option<Hearing>) {
+    let mut all = notes.iter().filter_map(|note| if let Note::Hearing(hearing) = note { Some(*hearing) } else { None });
+    (all.clone().find(|hearing| matches!(hearing, Hearing::Gap(_))), all.next_back())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::GapCause;
+
+    /// Regression test: the word of an earlier turn in the same group was shown after the gap.
+    #[test]
+    fn a_gap_in_a_group_of_turns_ends_only_with_a_later_word_p_10() {
+        let (gap, complete) = (Hearing::Gap(GapCause::Pause), Hearing::Complete);
+        assert_eq!(hearings(&[complete, gap].map(Note::Hearing)), (Some(gap), Some(gap)));
+        assert_eq!(hearings(&[gap, complete].map(Note::Hearing)), (Some(gap), Some(complete)));
     }
 }
