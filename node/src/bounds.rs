@@ -130,6 +130,14 @@ pub const VALIDATOR_ANSWERS_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum size of a non-validator's unread responses, excluding blocks, in bytes. One response
 /// always fits. Beyond this, its requests are refused.
 pub const STRANGER_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Several
+/// answers must overlap to fill a long line, since each stream starts slowly.
+pub(crate) const DOWNLOAD_UNREAD_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// Time after which such a request is refused, in milliseconds. Its answer must begin before the peer gives up.
+pub(crate) const DOWNLOAD_WAIT_MS_MAX: u64 = REQUEST_TIMEOUT_MS / 2;
+/// Minimum interval between overlapping requests for pieces, in milliseconds. It keeps to the quota (N-16), and lets
+/// a peer that refuses overlapping requests write one answer before the next request arrives.
+pub(crate) const PIECE_INTERVAL_MS: u64 = 1_000 / BLOCK_REQUESTS_PER_SECOND_MAX as u64;
 /// Number of snapshots kept for joining nodes. Keeping two gives a download 6 more epochs to
 /// finish.
 pub const SNAPSHOTS_KEPT: usize = 2;
@@ -174,6 +182,8 @@ pub(crate) const PROGRESS_BYTES: usize = 32 * 1024;
 pub(crate) const PROGRESS_STEPS_WRITTEN: u32 = 4;
 /// Bytes of all incomplete answers up to which progress counts. Beyond this, they gain no more time.
 pub(crate) const ARRIVING_ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Declared bytes of the incomplete answers on one connection. When reached: further answers are dropped.
+pub(crate) const CONNECTION_ANSWERS_BYTES_MAX: usize = 48 * 1024 * 1024;
 /// Maximum duration of a request, in milliseconds: enough for 4 MiB of blocks at the least rate.
 pub(crate) const REQUEST_DURATION_MS_MAX: u64 = 1_800_000;
 /// Addresses kept for one peer; further ones are ignored.
@@ -196,10 +206,11 @@ pub const REDIAL_MAX_MS: u64 = 5_000;
 pub const CONNECT_TIMEOUT_MS: u64 = 5_000;
 /// Interval between pings of each connection, in milliseconds.
 pub const PING_INTERVAL_MS: u64 = 2_000;
-/// Ping timeout, in milliseconds. libp2p reports the second consecutive failure, about 16 s after
-/// the last answer; TCP alone takes minutes. A shorter timeout would drop peers that receive blocks
-/// over a slow link.
+/// Ping timeout, in milliseconds. A shorter timeout would drop peers that receive blocks over a slow link.
 pub const PING_TIMEOUT_MS: u64 = 3_000;
+/// Time since the last answer from which a ping's timeout closes the connection, in milliseconds: that of the third
+/// ping. TCP alone takes minutes.
+pub(crate) const PING_SILENCE_MS_MAX: u64 = 2 * PING_INTERVAL_MS + 3 * PING_TIMEOUT_MS;
 /// Time after which a node that has sent no subscriptions is dialled anew, in milliseconds (N-38).
 pub(crate) const MUTE_TIMEOUT_MS: u64 = 5_000;
 /// Age below which a connection that falls silent casts doubt on its transport, in milliseconds (N-18).
@@ -236,9 +247,9 @@ pub const REDIALS_MAX: u32 = 10;
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
 /// Size of each piece of a description but the last, in bytes.
 pub(crate) const DESCRIPTION_PIECE_BYTES: usize = 64 << 10;
-/// Time limit for one piece of a description, in milliseconds.
+/// Time limit for the next piece of a description from a near peer, in milliseconds.
 pub(crate) const DESCRIPTION_PIECE_MS_MAX: u64 = 5_000;
-/// Time limit for a whole description, in milliseconds.
+/// Time limit for a whole description from a near peer, in milliseconds.
 pub(crate) const DESCRIPTION_MS_MAX: u64 = 20_000;
 /// Maximum number of bootstrap addresses that are taken from a description.
 pub(crate) const DESCRIPTION_PEERS_MAX: usize = 16;

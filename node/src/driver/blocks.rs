@@ -52,8 +52,9 @@ impl BlockServer {
         };
         let server = self.clone();
         self.tasks.spawn_blocking(move || {
-            server.send(read(&server.view).map_or(Command::Refuse(id), |body| Command::Respond(id, body)));
-            drop(permit);
+            let body = read(&server.view);
+            drop(permit); // the answer releases the peer's next request, which needs it
+            server.send(body.map_or(Command::Refuse(id), |body| Command::Respond(id, body)));
         });
     }
 

@@ -245,13 +245,9 @@ impl<'a> EventLoop<'a> {
             Input::Answered(_, peer, response) => match &**response {
                 Response::Status(status) => {
                     let is_connected = |peer| self.peers.peer(peer).is_some();
-                    Arc::make_mut(&mut self.peer_heights).note_status(
-                        *peer,
-                        status.tip,
-                        height,
-                        Instant::now(),
-                        is_connected,
-                    );
+                    let peer_heights = Arc::make_mut(&mut self.peer_heights);
+                    peer_heights.note_status(*peer, status.tip, height, Instant::now(), is_connected);
+                    peer_heights.publish_trend(self.view, height, Instant::now());
                     self.gaps.note_status(status.tip, height, self.clock.now());
                     status.votes.iter().for_each(note_vote);
                 }

@@ -222,7 +222,11 @@ impl Behaviour {
                     self.report(Event::RequestFailed { id, failure });
                 }
             }
-            Command::Respond(id, body) => requests.respond(&mut protocols.requests, manager, id, body),
+            Command::Respond(id, body) => {
+                if let Some(next) = requests.respond(&mut protocols.requests, manager, id, body) {
+                    self.report(next);
+                }
+            }
             Command::Refuse(id) => requests.refuse(id),
             Command::Penalize(peer, offence) => manager.penalize(peer, offence, Instant::now()),
             Command::Dial(peer, addresses) => manager.dial(peer, addresses, Instant::now()),
@@ -291,7 +295,7 @@ impl Behaviour {
         if now >= self.tick_at {
             self.tick_at = now + TICK;
             self.manager.on_tick(now);
-            self.requests.forget_closed();
+            self.requests.on_tick(now);
             self.gossip.relay.renew(&mut self.protocols.votes, &self.manager, now);
             self.maintain_circuits(now);
             self.own_addresses_changed();

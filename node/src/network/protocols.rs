@@ -14,7 +14,6 @@ use super::peers::Gate;
 use super::requests::{RequestResponse, request_response};
 use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS};
 use libp2p::kad::store::MemoryStore;
-use libp2p::request_response::ProtocolSupport;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Multiaddr, PeerId, kad, ping};
@@ -56,7 +55,7 @@ impl Protocols {
                     .with_interval(Duration::from_millis(PING_INTERVAL_MS))
                     .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
             ),
-            descriptions: descriptions(ProtocolSupport::Inbound),
+            descriptions: descriptions(),
             relay_server: circuits::Server::new(config, !extras.is_reserved_only),
             relay_client: None.into(),
         };

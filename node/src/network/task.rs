@@ -49,7 +49,7 @@ pub(crate) async fn listen_with(
     let (mut behaviour, port) = Behaviour::new(&config, extras)?;
     let peer_id = config.keypair.public().to_peer_id();
     let transport = transport::metered(behaviour.transport()?, registry);
-    let mut swarm = Swarm::new(transport, behaviour, peer_id, transport::swarm_config());
+    let mut swarm = Swarm::new(transport, behaviour, peer_id, transport::lazy_swarm_config());
     let listening = transport::listen(&mut swarm, &config.listen).await?;
     Ok(Network { commands: port.commands, peer_id, listening, peers: config.peers, counters: port.counters, swarm })
 }

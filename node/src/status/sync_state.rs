@@ -1,9 +1,13 @@
 //! The position of this node relative to the network, for health checks, RPC and progress lines.
 
-use crate::view::{CatchUp, Fetching, View};
+use crate::view::{CatchUp, Fetching, Trend, View};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Time after which a gap that has not shrunk is reported. A download needs some round trips to gain speed.
+const LOSING_AFTER: Duration = Duration::from_secs(20);
 
 /// Position of this node relative to the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,6 +65,26 @@ impl fmt::Display for SyncState {
             Self::Stuck(reason) => write!(f, "stuck: {reason}"),
         }
     }
+}
+
+/// Returns the recent rates, if this node is fetching blocks from some peer.
+pub(crate) fn trend(view: &View) -> Option<Trend> {
+    let trend = *view.catch_up.trend.load().as_deref()?;
+    (SyncState::of(view) == SyncState::FetchingBlocks && !view.peers.load().is_empty()).then_some(trend)
+}
+
+/// Returns the rates and the cause if the chain grows as fast as this node fetches it.
+pub(crate) fn losing_ground(Trend { period, fetched, grown, waits_for_peers }: Trend) -> Option<String> {
+    let cause = if waits_for_peers {
+        "it mostly waits for answers, so its line or its peers are too slow"
+    } else if fetched == 0.0 {
+        "its peers send no valid blocks"
+    } else {
+        "it hardly waits for answers, so its processor or disk is too slow"
+    };
+    (period >= LOSING_AFTER && fetched <= grown).then(|| {
+        format!("the gap does not shrink: this node gains {fetched:.1} blocks/s, and the chain {grown:.1}; {cause}")
+    })
 }
 
 /// Returns the reason and the remedies if peers are ahead, and this node gets neither blocks nor a snapshot.

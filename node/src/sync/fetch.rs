@@ -2,7 +2,8 @@
 //! the whole chain.
 
 use super::SnapshotRequests;
-use super::parts::Missing;
+use super::parts::{Missing, Share};
+use super::pipeline::{Pipeline, Reply};
 use crate::bounds::{
     SNAPSHOT_ATTEMPTS_MAX, SNAPSHOT_OFFERS_MAX, SNAPSHOT_PEERS_MAX, SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX,
     SNAPSHOTS_KEPT,
@@ -28,7 +29,7 @@ use timecoin_protocol::snapshot::{CheckedPart, Handover};
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::trust::{Checkpoint, TrustedSet};
 use timecoin_protocol::validator::Height;
-use timecoin_protocol::wire::{RequestKind, Response, SnapshotPiece, SnapshotRequest};
+use timecoin_protocol::wire::{Request, RequestKind, Response, SnapshotPiece, SnapshotRequest};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
@@ -312,13 +313,29 @@ impl Download {
     /// Fetches parts from a peer until none is missing. Returns the peer if a request failed but is
     /// worth retrying.
     async fn fetch_from(self: Arc<Self>, peer: PeerId) -> Option<PeerId> {
-        while let Some(part) = self.missing.begin() {
-            let Some(outputs) = self.outputs(peer, part).await else {
-                self.missing.give_up(part);
+        let view = self.fetcher.view();
+        let height = self.handover.block.block.header.height;
+        let request = |(part, piece)| Request::Snapshot(SnapshotRequest::Outputs { height, part, piece });
+        let mut share = Share::new(&self.missing, pieces_max(&view.genesis));
+        let mut pipeline = Pipeline::new(&self.fetcher.requests, view, peer);
+        while let Some((Request::Snapshot(SnapshotRequest::Outputs { part, piece, .. }), reply)) =
+            pipeline.next(|_| share.next_piece().map(request)).await
+        {
+            let outputs = match reply {
+                Reply::Body(body) => self.outputs(&body),
+                Reply::Busy => {
+                    share.retry(part, piece);
+                    continue;
+                }
+                Reply::Failed => None,
+            };
+            let Some(outputs) = outputs else {
+                drop(share);
                 self.check_replaced(peer).await;
                 sleep(RETRY_PAUSE).await;
                 return Some(peer);
             };
+            let Some(outputs) = share.add(part, piece, outputs) else { continue };
             let handover = Arc::clone(&self.handover);
             match spawn_blocking(move || handover.check_part(part, outputs)).await {
                 Ok(Ok(checked)) => {
@@ -355,24 +372,13 @@ impl Download {
         }
     }
 
-    /// Fetches the unverified outputs of a part from a peer.
-    async fn outputs(&self, peer: PeerId, part: u8) -> Option<Vec<(OutPoint, Utxo)>> {
-        let height = self.handover.block.block.header.height;
-        let mut outputs = Vec::new();
-        for piece in 0..pieces_max(&self.fetcher.view().genesis) {
-            let body = self.fetcher.requests.ask(peer, SnapshotRequest::Outputs { height, part, piece }).await?;
-            self.bytes.fetch_add(u64::try_from(body.len()).unwrap_or(u64::MAX), Ordering::Relaxed);
-            let Ok(Response::Snapshot(SnapshotPiece::Outputs(more))) = Response::decode(RequestKind::Snapshot, &body)
-            else {
-                return None;
-            };
-            let is_last = more.len() < SNAPSHOT_PIECE_OUTPUTS;
-            outputs.extend(more);
-            if is_last {
-                return Some(outputs);
-            }
+    /// Counts the bytes of a piece, and returns its unverified outputs.
+    fn outputs(&self, body: &[u8]) -> Option<Vec<(OutPoint, Utxo)>> {
+        self.bytes.fetch_add(body.len() as u64, Ordering::Relaxed);
+        match Response::decode(RequestKind::Snapshot, body) {
+            Ok(Response::Snapshot(SnapshotPiece::Outputs(outputs))) => Some(outputs),
+            _ => None,
         }
-        None
     }
 
     fn progress(&self, parts: usize, missing: usize) -> Fetching {
@@ -411,9 +417,9 @@ fn report(progress: &Fetching, elapsed: Duration) {
         .map_or_else(String::new, |each| format!(", {} s left", (each * missing).as_secs()));
     tracing::info!(
         height = %progress.height,
-        "fetching a snapshot: {} %, {megabytes} MB, {} MB/s{left}",
+        "fetching a snapshot: {} %, {megabytes} MB, {} kB/s{left}",
         progress.percent(),
-        megabytes / elapsed.as_secs().max(1),
+        progress.bytes / 1_000 / elapsed.as_secs().max(1),
     );
 }
 

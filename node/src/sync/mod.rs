@@ -39,16 +39,19 @@
 //! # Tasks
 //!
 //! [`fetch`] downloads a snapshot, and `repair` replaces damaged blocks with copies from peers. Both are
-//! async tasks that check and write on blocking threads. [`keep`] writes snapshots for other nodes and
-//! prunes old blocks, on a thread of low priority. The driver tracks the heights of peers.
+//! async tasks that keep a `pipeline` of requests to each peer, and check and write on blocking threads.
+//! [`keep`] writes snapshots for other nodes and prunes old blocks, on a thread of low priority. The driver
+//! tracks the heights of peers, and the `trend` of its distance to them.
 
 pub mod fetch;
 pub(crate) mod hold;
 pub mod keep;
 mod parts;
 mod peer_heights;
+mod pipeline;
 pub(crate) mod repair;
 mod requests;
+mod trend;
 
 #[doc(no_inline)]
 pub use crate::compat::driver::Level;

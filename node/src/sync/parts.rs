@@ -1,8 +1,10 @@
-//! Tracks the missing parts of a snapshot download.
+//! Tracks the missing parts of a snapshot download, and the pieces that each peer has sent of them.
 
+use crate::bounds::SNAPSHOT_PIECES_MAX;
 use crate::mutex::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 
 /// The missing parts, each with the number of peers fetching it. A part goes to a second peer only
 /// when no unassigned part is left, so a slow peer delays only its own share.
@@ -19,10 +21,13 @@ impl Missing {
         lock(&self.0).len()
     }
 
-    /// Returns the next part to fetch, or `None` if none is missing.
-    pub(super) fn begin(&self) -> Option<u8> {
+    /// Returns the next part to fetch, if there is one. Only an idle peer gets that of another, since copies share our line.
+    fn begin(&self, is_idle: bool) -> Option<u8> {
         let mut missing = lock(&self.0);
-        let (part, fetched_by) = missing.iter_mut().min_by_key(|(_, fetched_by)| **fetched_by)?;
+        let (part, fetched_by) = missing
+            .iter_mut()
+            .filter(|(_, fetched_by)| is_idle || **fetched_by == 0)
+            .min_by_key(|(_, fetched_by)| **fetched_by)?;
         *fetched_by += 1;
         Some(*part)
     }
@@ -40,23 +45,123 @@ impl Missing {
     }
 }
 
+/// The parts that one peer is asked for. Dropping it leaves the incomplete ones to other peers.
+#[derive(Debug)]
+pub(super) struct Share<'a, T> {
+    missing: &'a Missing,
+    pieces_max: u32,
+    open: BTreeMap<u8, OpenPart<T>>,
+}
+
+#[derive(Debug)]
+struct OpenPart<T> {
+    outputs: Vec<T>,
+    /// Number of pieces in `outputs`, all of them full.
+    received: u32,
+    /// Number of the next piece to request.
+    next: u32,
+}
+
+impl<'a, T> Share<'a, T> {
+    pub(super) const fn new(missing: &'a Missing, pieces_max: u32) -> Self {
+        Self { missing, pieces_max, open: BTreeMap::new() }
+    }
+
+    /// Returns the part and the piece to request next.
+    pub(super) fn next_piece(&mut self) -> Option<(u8, u32)> {
+        // Pieces cannot be checked until their part is complete. So a peer that has sent many must finish a part.
+        let has_room = self.open.values().map(|open| open.received).sum::<u32>() < SNAPSHOT_PIECES_MAX;
+        let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part())?;
+        let open = self.open.entry(number).or_insert(OpenPart { outputs: Vec::new(), received: 0, next: 0 });
+        open.next += 1;
+        Some((number, open.next - 1))
+    }
+
+    /// Returns a part of which no piece is in flight.
+    fn waiting_part(&self) -> Option<u8> {
+        let open = self.open.iter().find(|(_, open)| open.next == open.received);
+        open.map(|(number, _)| *number).or_else(|| self.missing.begin(self.open.is_empty()))
+    }
+
+    /// Returns the part with the most pieces, unless enough of it is in flight. Only its last piece shows its length,
+    /// so we guess three times what has arrived. The outputs of a large genesis are all in one part.
+    fn longest_part(&self) -> Option<u8> {
+        let (number, open) = self.open.iter().max_by_key(|(_, open)| open.received)?;
+        (open.next < self.pieces_max.min(3 * open.received)).then_some(*number)
+    }
+
+    /// Adds a piece, if it is the next of its part. Returns the part's outputs if no more may follow.
+    pub(super) fn add(&mut self, part: u8, piece: u32, outputs: Vec<T>) -> Option<Vec<T>> {
+        let open = self.open.get_mut(&part).filter(|open| open.received == piece)?;
+        open.received += 1;
+        let is_last = outputs.len() < SNAPSHOT_PIECE_OUTPUTS || open.received == self.pieces_max;
+        open.outputs.extend(outputs);
+        is_last.then(|| self.open.remove(&part))?.map(|open| open.outputs)
+    }
+
+    /// Notes that a piece did not arrive. It is requested again, together with those behind it.
+    pub(super) fn retry(&mut self, part: u8, piece: u32) {
+        if let Some(open) = self.open.get_mut(&part).filter(|open| open.received == piece) {
+            open.next = piece;
+        }
+    }
+}
+
+impl<T> Drop for Share<'_, T> {
+    fn drop(&mut self) {
+        self.open.keys().for_each(|part| self.missing.give_up(*part));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     //! Tests of assigning snapshot parts to peers (D-21).
 
     use super::*;
 
+    fn requests(share: &mut Share<'_, u32>) -> Vec<(u8, u32)> {
+        std::iter::from_fn(|| share.next_piece()).collect()
+    }
+
+    #[test]
+    fn the_pieces_of_a_long_part_are_requested_side_by_side_and_joined_in_order_d_21() {
+        let missing = Missing::new([3, 5].into_iter());
+        let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+        let full = |piece| vec![piece; SNAPSHOT_PIECE_OUTPUTS];
+        assert_eq!(requests(&mut share), [(3, 0), (5, 0)]);
+        assert_eq!(share.add(3, 0, full(0)), None);
+        assert_eq!(requests(&mut share), [(3, 1), (3, 2)]);
+        share.retry(3, 1);
+        assert_eq!(share.add(3, 2, vec![2]), None);
+        assert_eq!(requests(&mut share), [(3, 1), (3, 2)]);
+        assert_eq!(share.add(3, 1, full(1)), None);
+        assert_eq!(share.add(3, 2, vec![2]), Some([full(0), full(1), vec![2]].concat()));
+        drop(share);
+        assert_eq!(missing.begin(false), Some(5), "another peer takes over");
+    }
+
+    #[test]
+    fn a_peer_that_ends_no_part_is_soon_asked_for_only_one_d_21() {
+        let missing = Missing::new(0..=u8::MAX);
+        let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+        let first: Vec<_> = (0..SNAPSHOT_PIECES_MAX).filter_map(|_| share.next_piece()).collect();
+        for (part, piece) in first {
+            share.add(part, piece, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
+        }
+        assert_eq!(requests(&mut share), [(15, 1), (15, 2)]);
+    }
+
     #[test]
     fn a_part_is_fetched_twice_only_when_no_other_is_left_d_21() {
         let missing = Missing::new([3, 5, 8].into_iter());
-        let begun: Vec<_> = (0..4).filter_map(|_| missing.begin()).collect();
+        let begun: Vec<_> = (0..4).filter_map(|_| missing.begin(true)).collect();
         assert_eq!(begun, [3, 5, 8, 3]);
         missing.give_up(5);
-        assert_eq!(missing.begin(), Some(5), "it is no longer being fetched");
+        assert_eq!(missing.begin(true), Some(5), "it is no longer being fetched");
         assert!(missing.arrived(3));
         assert!(!missing.arrived(3), "the second copy is of no use");
         assert_eq!(missing.count(), 2);
         assert!(missing.arrived(5) && missing.arrived(8));
-        assert_eq!(missing.begin(), None);
+        assert_eq!(missing.begin(true), None);
     }
 }

@@ -1,9 +1,11 @@
 //! Tracks whether this node is in sync with its peers.
 
+use super::trend::{Sample, Samples};
 use crate::status::quorum::is_own_quorum;
 use crate::status::sync_state::missing_source;
 use crate::view::View;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use timecoin_protocol::engine::PeerTag;
@@ -45,6 +47,7 @@ pub struct PeerHeights {
     lacking: Option<Lacking>,
     /// This node's height, and the time since which it has been behind its peers at that height.
     behind: Option<(Height, Instant)>,
+    samples: Samples,
 }
 
 impl PeerHeights {
@@ -87,6 +90,21 @@ impl PeerHeights {
             // The earlier peers may all have been behind.
             self.none_ahead_at = None;
         }
+    }
+
+    /// Shows readers how fast this node gains on its peers. `own` is its height.
+    pub(crate) fn publish_trend(&mut self, view: &View, own: Height, now: Instant) {
+        if view.synced.load(Ordering::Relaxed) || view.fetching.load().is_some() {
+            self.samples = Samples::default();
+            return view.catch_up.trend.store(None);
+        }
+        let sample = Sample {
+            at: now,
+            own_height: own.0,
+            peers_height: self.height().unwrap_or_default().0,
+            wait_seconds: view.swarm.transfers.block_wait_seconds.load(Ordering::Relaxed),
+        };
+        view.catch_up.trend.store(self.samples.add(sample, view.genesis.params.block_interval_ms).map(Arc::new));
     }
 
     /// Returns the last time at which the peers had no block that this node lacked. Every later
@@ -148,7 +166,6 @@ mod tests {
     use crate::status::validators::tests::key;
     use crate::store::Store;
     use libp2p::PeerId;
-    use std::sync::Arc;
     use timecoin_protocol::amount::UNITS_PER_TIME;
     use timecoin_protocol::engine::Time;
     use timecoin_protocol::ledger::genesis_state;

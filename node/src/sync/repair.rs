@@ -1,18 +1,18 @@
 //! Fetches damaged blocks again, while the node keeps running (`SPEC.md` D-27).
 
 use super::SnapshotRequests;
+use super::pipeline::{Pipeline, Reply};
 use crate::masternodes::Directory;
 use crate::store::Heights;
 use crate::view::View;
 use libp2p::PeerId;
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use timecoin_protocol::bounds::REQUEST_BLOCKS_MAX;
 use timecoin_protocol::validator::Height;
-use timecoin_protocol::wire::{BlocksRequest, RequestKind, Response};
+use timecoin_protocol::wire::{BlocksRequest, Request, RequestKind, Response};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -60,9 +60,7 @@ impl BlockRepairer {
                 delay = LOOK_INTERVAL;
             }
             if has_changed || has_new_peer || Instant::now() >= due {
-                for range in damaged.ranges() {
-                    self.repair(range).await;
-                }
+                self.repair(&damaged).await;
                 let repaired = damaged.without(&self.directory.view().chain.damaged_blocks());
                 self.report(&repaired);
                 delay = RETRY_DELAY_MAX.min(delay * 2);
@@ -82,28 +80,45 @@ impl BlockRepairer {
         }
     }
 
-    /// Repairs a range from its start, up to the first block that no peer has.
-    async fn repair(&self, range: RangeInclusive<Height>) {
-        let (mut next, last) = range.into_inner();
-        while next <= last && self.blocking(move |view| view.chain.recheck(&view.genesis, next)).await == Some(true) {
-            next = next.next();
+    /// Repairs each range from its start, up to the first block that no peer has.
+    async fn repair(&self, damaged: &Heights) {
+        for range in damaged.ranges() {
+            let (mut next, last) = range.into_inner();
+            while next <= last && self.blocking(move |view| view.chain.recheck(&view.genesis, next)).await == Some(true)
+            {
+                next = next.next();
+            }
         }
         let mut peers = self.directory.peers();
         peers.shuffle(&mut rand::rng());
         for peer in peers.into_iter().take(PEERS_MAX) {
-            while next <= last && self.fetch(peer, next..=last).await {
-                let damaged = self.directory.view().chain.damaged_blocks();
-                next = damaged.iter().find(|height| *height >= next).unwrap_or(last.next());
+            self.fetch_from(peer).await;
+        }
+    }
+
+    async fn fetch_from(&self, peer: PeerId) {
+        let view = self.directory.view();
+        let mut wanted = view.chain.damaged_blocks();
+        let mut pipeline = Pipeline::new(&self.requests, view, peer);
+        while let Some((Request::Blocks(request), reply)) = pipeline.next(|count| take_first(&mut wanted, count)).await
+        {
+            let is_useless = match reply {
+                Reply::Body(body) => !self.store(body).await,
+                Reply::Busy => false,
+                Reply::Failed => return,
+            };
+            let damaged = view.chain.damaged_blocks();
+            let Some(rest) = heights(request).within(&damaged).ranges().next() else { continue };
+            if is_useless {
+                wanted = wanted.without(&damaged.range_with(*rest.start()).into_iter().collect());
+            } else {
+                wanted.insert(rest);
             }
         }
     }
 
-    /// Asks a peer for the first blocks of a range. Returns whether one was repaired.
-    async fn fetch(&self, peer: PeerId, range: RangeInclusive<Height>) -> bool {
-        let (from, last) = range.into_inner();
-        let count = (last.0 - from.0 + 1).min(REQUEST_BLOCKS_MAX as u64);
-        let request = BlocksRequest { from, count: count.try_into().unwrap_or(1) };
-        let Some(body) = self.requests.ask_blocks(peer, request).await else { return false };
+    /// Stores the blocks of an answer. Returns whether one was repaired.
+    async fn store(&self, body: Vec<u8>) -> bool {
         let repaired = self.blocking(move |view| match Response::decode(RequestKind::Blocks, &body) {
             Ok(Response::Blocks(copies)) => view.chain.mend(&view.genesis, &copies).unwrap_or_else(|error| {
                 tracing::warn!(%error, "a copy of a damaged block was not stored");
@@ -118,4 +133,17 @@ impl BlockRepairer {
         let view = Arc::clone(self.directory.view());
         spawn_blocking(move || work(&view)).await.ok()
     }
+}
+
+/// Removes up to `count` consecutive heights from the start of `wanted`, and returns the request for them.
+fn take_first(wanted: &mut Heights, count: u64) -> Option<Request> {
+    let (from, last) = wanted.ranges().next()?.into_inner();
+    let count = count.min(last.0 - from.0 + 1).min(REQUEST_BLOCKS_MAX as u64);
+    let request = BlocksRequest { from, count: count.try_into().unwrap_or(1) };
+    heights(request).iter().for_each(|height| wanted.remove(height));
+    Some(Request::Blocks(request))
+}
+
+fn heights(request: BlocksRequest) -> Heights {
+    Heights::from_iter([request.from..=Height(request.from.0 + u64::from(request.count) - 1)])
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::RequestId;
-use timecoin_protocol::wire::{BlocksRequest, SnapshotRequest};
+use timecoin_protocol::wire::SnapshotRequest;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -37,17 +37,13 @@ impl SnapshotRequests {
         self.send(peer, RequestKind::Snapshot, encode(&request)).await
     }
 
-    /// Asks for blocks, like [`ask`](Self::ask).
-    pub(super) async fn ask_blocks(&self, peer: PeerId, request: BlocksRequest) -> Option<Vec<u8>> {
-        self.send(peer, RequestKind::Blocks, encode(&request)).await
-    }
-
     /// Returns whether a request is one of these, and not the engine's.
     pub(crate) fn is_own(id: RequestId, kind: Option<RequestKind>) -> bool {
         id.0 >= FIRST_ID || kind == Some(RequestKind::Snapshot)
     }
 
-    async fn send(&self, peer: PeerId, kind: RequestKind, body: Vec<u8>) -> Option<Vec<u8>> {
+    /// Sends a request of any kind, like [`ask`](Self::ask).
+    pub(super) async fn send(&self, peer: PeerId, kind: RequestKind, body: Vec<u8>) -> Option<Vec<u8>> {
         let id = RequestId(self.next.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         lock(&self.waiting).insert(id, reply);

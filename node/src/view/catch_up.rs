@@ -6,6 +6,7 @@
 use super::Counter;
 use arc_swap::ArcSwapOption;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
 use timecoin_protocol::validator::Height;
 use tokio::sync::Notify;
 
@@ -24,8 +25,23 @@ pub(crate) struct CatchUp {
     pub(crate) hold: ArcSwapOption<String>,
     /// Tells the snapshot writer that a peer has asked for a snapshot in vain.
     pub(crate) snapshot_wanted: Notify,
+    /// The recent rates, while this node fetches blocks.
+    pub(crate) trend: ArcSwapOption<Trend>,
     /// Damaged blocks that can be read again (D-27).
     pub(crate) repaired_blocks: Counter,
+}
+
+/// The race between a node that fetches blocks and the growing chain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Trend {
+    /// Duration of the measurement.
+    pub(crate) period: Duration,
+    /// Blocks per second that this node has applied.
+    pub(crate) fetched: f64,
+    /// Blocks per second that the peers have added.
+    pub(crate) grown: f64,
+    /// Whether a request for blocks was in the network for most of the time.
+    pub(crate) waits_for_peers: bool,
 }
 
 /// The progress of a snapshot download (D-21).

@@ -46,7 +46,7 @@ impl<L: Ledger> Engine<L> {
         now: Time,
         turn: &mut Turn,
     ) {
-        let Some(purpose) = self.peers.take(id) else { return };
+        let Some((purpose, asked_at)) = self.peers.take(id) else { return };
         if let Response::Status(status) = &*response {
             let voter = if let Purpose::VotesOf(voter) = purpose { Some(voter) } else { None };
             let (gap, payments, mut cx) = self.gap_parts(now, turn);
@@ -68,6 +68,7 @@ impl<L: Ledger> Engine<L> {
                     on_status(peer, status, payments, blocks, &mut cx);
                 } else {
                     cx.behind(status.tip, peer);
+                    cx.note_round_trip(peer, asked_at);
                 }
             }
             (Purpose::OwnSignatures(validator), Response::Status(status)) => {
@@ -89,7 +90,7 @@ impl<L: Ledger> Engine<L> {
     /// Handles the failure of one of our requests.
     pub(super) fn on_failed(&mut self, id: RequestId, now: Time, turn: &mut Turn) {
         let (payments, _, mut cx) = self.parts(now, turn);
-        if let Some(purpose) = cx.peers.take(id) {
+        if let Some((purpose, _)) = cx.peers.take(id) {
             on_unanswered(id, &purpose, payments, &mut cx);
         }
     }

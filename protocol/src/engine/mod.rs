@@ -98,6 +98,9 @@ pub use blocks::{BlockJob, Executed};
 pub use config::{Config, Gauges, Tuning};
 pub use forks::Fork;
 pub use memory::MemoryLedger;
+// Shared with the node's downloads, and not part of the API.
+#[doc(hidden)]
+pub use peers::{Ticket, Window};
 pub use signer::{Cause, Past, Signing, Suspension, has_unrecorded_precommit};
 pub use turn::{Journal, Ledger, Record, Turn};
 pub use usage::Usage;

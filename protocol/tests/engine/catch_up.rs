@@ -22,7 +22,7 @@ const LONG_EPOCH: u64 = 1_000_000;
 /// A peer that has the whole chain.
 #[derive(Clone, Copy)]
 struct Peer {
-    /// Time from a request for blocks to the answer.
+    /// Time that its line takes for an answer with blocks. It carries one at a time.
     takes_ms: u64,
     /// Transforms the correct response, or returns `None` to never answer.
     gives: fn(Blocks) -> Option<Blocks>,
@@ -78,6 +78,8 @@ struct World {
     penalties: Vec<(PeerTag, Offence)>,
     /// Whether requests for blocks make progress until they are answered (N-14).
     has_progress: bool,
+    /// The end of the last answer on each peer's line.
+    line_free_at: BTreeMap<u64, Time>,
 }
 
 impl World {
@@ -98,6 +100,7 @@ impl World {
             most_on_the_way: 0,
             penalties: Vec::new(),
             has_progress: false,
+            line_free_at: BTreeMap::new(),
         }
     }
 
@@ -135,7 +138,7 @@ impl World {
     }
 
     fn ask(&mut self, id: RequestId, to: Destination, request: &Request) {
-        let (peer, takes_ms, response) = match (request, to) {
+        let (peer, arrival, response) = match (request, to) {
             (Request::Blocks(request), _) => {
                 // Every second request to any peer goes to the first, which plays a validator.
                 let peer = match to {
@@ -148,17 +151,19 @@ impl World {
                 let blocks = self.chain.iter().skip(first).take(count).cloned().collect();
                 let Peer { takes_ms, gives } = self.peers[peer as usize];
                 let Some(blocks) = gives(blocks) else { return };
-                (peer, takes_ms, Response::Blocks(blocks))
+                let free_at = self.line_free_at.entry(peer).or_insert(self.node.now);
+                *free_at = self.node.now.max(*free_at).plus_ms(takes_ms);
+                (peer, *free_at, Response::Blocks(blocks))
             }
             (Request::Status(_), _) => {
                 let peer = self.statuses % self.peers.len() as u64;
                 self.statuses += 1;
-                (peer, 1, Response::Status(self.status()))
+                (peer, self.node.now.plus_ms(1), Response::Status(self.status()))
             }
             _ => return,
         };
         let answer = Input::Answered(id, PeerTag(peer), Verified::assume_verified(response));
-        self.answers.insert((self.node.now.plus_ms(takes_ms), id), answer);
+        self.answers.insert((arrival, id), answer);
     }
 
     fn anybody(&mut self) -> u64 {
@@ -193,8 +198,8 @@ fn blocks_are_asked_of_several_peers_at_once_n_22() {
     let mut world = World::new(1_500, vec![HONEST; 4]);
     let together = world.catch_up();
     assert!(together * 3 < alone * 2, "{together} ms with four peers, {alone} ms with one");
-    assert_eq!(world.most_on_the_way, 4, "one request for each peer");
-    let asked: u64 = world.asked.iter().map(|(_, request)| u64::from(request.count)).sum();
+    assert!((5..16 + 4).contains(&world.most_on_the_way), "{} requests at once", world.most_on_the_way);
+    let asked: u64 = world.asked.iter().map(|(_, request)| u64::from(request.count).min(1_501 - request.from.0)).sum();
     assert_eq!(asked, 1_500, "no block is asked for twice");
 }
 
@@ -286,6 +291,18 @@ fn strangers_who_hold_the_next_block_back_do_not_keep_it_from_a_node_n_22() {
     world.statuses = 1; // the honest peer reports its status last
     let took = world.catch_up();
     assert!(took < 10_000, "{took} ms");
+}
+
+/// A refusal beside other requests causes no backoff, so it must not let a peer keep the next block to itself.
+#[test]
+fn a_fast_peer_that_refuses_only_the_next_blocks_is_overtaken_n_22() {
+    let calm = World::new(1_500, vec![HONEST]).catch_up();
+    let gives = |blocks: Blocks| {
+        let is_withheld = blocks.iter().any(|block| block.block.header.height == Height(100));
+        Some(if is_withheld { Vec::new() } else { blocks })
+    };
+    let took = World::new(1_500, vec![Peer { takes_ms: 20, gives }, HONEST]).catch_up();
+    assert!(took < calm, "{took} ms with it, {calm} ms without");
 }
 
 #[test]

@@ -1,18 +1,23 @@
 //! The newcomer's side: a swarm with a throwaway key, which asks one peer. A name that lists several gets a swarm for each.
 
-use super::{Descriptions, Piece, descriptions};
-use crate::bounds::{DESCRIPTION_BYTES_MAX, DESCRIPTION_MS_MAX, DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX};
+use super::{Descriptions, Piece};
+use crate::bounds::{
+    CONNECT_TIMEOUT_MS, DESCRIPTION_BYTES_MAX, DESCRIPTION_MS_MAX, DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX,
+    PIECE_INTERVAL_MS,
+};
+use crate::network::names::DESCRIPTION;
 use crate::network::peers::dial_errors;
-use crate::network::{swarm_config, transport};
+use crate::network::transport;
 use futures::StreamExt;
 use futures::future::join_all;
 use libp2p::identity::Keypair;
-use libp2p::request_response::{Event, Message, OutboundFailure, ProtocolSupport};
+use libp2p::request_response::{Config, Event, Message, OutboundFailure, OutboundRequestId, ProtocolSupport};
 use libp2p::swarm::{DialError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm};
+use std::collections::{BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// Delay before a piece is requested again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -64,11 +69,26 @@ pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, O
 async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
-    let behaviour = descriptions(ProtocolSupport::Outbound);
-    let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), swarm_config());
+    // `Source` limits the time. A request that libp2p has given up is only sent again.
+    let config = Config::default().with_request_timeout(Duration::from_millis(DESCRIPTION_MS_MAX));
+    let behaviour = Descriptions::new([(DESCRIPTION, ProtocolSupport::Outbound)], config);
+    let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), transport::lazy_swarm_config());
+    let dialled_at = Instant::now();
     let peer = connect(&mut swarm, address).await?;
-    let mut source = Source { swarm, address: address.clone(), peer };
-    let whole = timeout(Duration::from_millis(DESCRIPTION_MS_MAX), source.whole()).await;
+    // A handshake takes about two round trips, and a new TCP connection three for the first piece.
+    let handshake = dialled_at.elapsed().min(Duration::from_millis(CONNECT_TIMEOUT_MS));
+    let piece_time = Duration::from_millis(DESCRIPTION_PIECE_MS_MAX) + 2 * handshake;
+    let whole_time = Duration::from_millis(DESCRIPTION_MS_MAX) + 10 * handshake;
+    let mut source = Source {
+        swarm,
+        address: address.clone(),
+        peer,
+        wanted: BTreeSet::from([0]),
+        asked: HashMap::new(),
+        asked_max: 1,
+        ask_at: dialled_at,
+    };
+    let whole = timeout(whole_time, source.whole(piece_time)).await;
     Ok((peer, whole.map_err(|_| FetchError::Slow)??))
 }
 
@@ -89,50 +109,77 @@ struct Source {
     swarm: Swarm<Descriptions>,
     address: Multiaddr,
     peer: PeerId,
+    /// Offsets of the pieces that are still to be requested.
+    wanted: BTreeSet<usize>,
+    /// Offsets of the pieces in flight.
+    asked: HashMap<OutboundRequestId, usize>,
+    /// Limit of `asked`. It doubles in each round trip, like the window of the new connection.
+    asked_max: usize,
+    /// Earliest time of the next request.
+    ask_at: Instant,
 }
 
 impl Source {
-    async fn whole(&mut self) -> Result<Vec<u8>, FetchError> {
+    async fn whole(&mut self, piece_time: Duration) -> Result<Vec<u8>, FetchError> {
         let mut whole = Vec::new();
-        loop {
-            let piece = timeout(Duration::from_millis(DESCRIPTION_PIECE_MS_MAX), self.piece(whole.len())).await;
-            let Piece { total, bytes } = piece.map_err(|_| FetchError::Silent)??;
+        while !self.wanted.is_empty() || !self.asked.is_empty() {
+            let piece = timeout(piece_time, self.piece()).await;
+            let (offset, Piece { total, bytes }) = piece.map_err(|_| FetchError::Silent)??;
             if total > DESCRIPTION_BYTES_MAX {
                 return Err(FetchError::TooLong);
             }
-            if bytes.len() != total.saturating_sub(whole.len()).min(DESCRIPTION_PIECE_BYTES) {
-                return Err(FetchError::Malformed);
+            if offset == 0 {
+                whole = vec![0; total];
+                self.wanted.extend((0..total).step_by(DESCRIPTION_PIECE_BYTES).skip(1));
             }
-            whole.extend(bytes);
-            if whole.len() >= total {
-                return Ok(whole);
-            }
+            let end = whole.len().min(offset + DESCRIPTION_PIECE_BYTES);
+            let place = whole.get_mut(offset..end).filter(|place| place.len() == bytes.len());
+            place.ok_or(FetchError::Malformed)?.copy_from_slice(&bytes);
         }
+        Ok(whole)
     }
 
-    /// Requests a piece until it arrives, dialling again if the peer has hung up.
-    async fn piece(&mut self, offset: usize) -> Result<Piece, FetchError> {
+    /// Requests pieces until one arrives, dialling again if the peer has hung up. Returns it with its offset.
+    async fn piece(&mut self) -> Result<(usize, Piece), FetchError> {
         loop {
-            self.swarm.behaviour_mut().send_request_with_addresses(&self.peer, offset, vec![self.address.clone()]);
-            match self.response().await {
-                Ok(piece) => return Ok(piece),
-                Err(OutboundFailure::UnsupportedProtocols) => return Err(FetchError::Unsupported),
-                Err(OutboundFailure::Io(error)) if error.kind() == ErrorKind::InvalidData => {
-                    return Err(FetchError::Malformed);
+            let may_ask = !self.wanted.is_empty() && self.asked.len() < self.asked_max;
+            let event = tokio::select! {
+                event = self.swarm.select_next_some() => event,
+                () = sleep_until(self.ask_at), if may_ask => {
+                    self.ask();
+                    continue;
                 }
-                Err(_) => sleep(RETRY_DELAY).await,
-            }
-        }
-    }
-
-    async fn response(&mut self) -> Result<Piece, OutboundFailure> {
-        loop {
-            let SwarmEvent::Behaviour(event) = self.swarm.select_next_some().await else { continue };
+            };
+            let SwarmEvent::Behaviour(event) = event else { continue };
             match event {
-                Event::Message { message: Message::Response { response, .. }, .. } => return Ok(response),
-                Event::OutboundFailure { error, .. } => return Err(error),
+                Event::Message { message: Message::Response { request_id, response }, .. } => {
+                    self.asked_max += 1;
+                    return Ok((self.asked.remove(&request_id).ok_or(FetchError::Malformed)?, response));
+                }
+                Event::OutboundFailure { request_id, error, .. } => self.on_failure(request_id, error)?,
                 _ => {}
             }
         }
+    }
+
+    fn ask(&mut self) {
+        let Some(offset) = self.wanted.pop_first() else { return };
+        let id = self.swarm.behaviour_mut().send_request_with_addresses(&self.peer, offset, vec![self.address.clone()]);
+        self.asked.insert(id, offset);
+        self.ask_at = Instant::now() + Duration::from_millis(PIECE_INTERVAL_MS);
+    }
+
+    fn on_failure(&mut self, id: OutboundRequestId, failure: OutboundFailure) -> Result<(), FetchError> {
+        match failure {
+            OutboundFailure::Io(error) if transport::is_unsupported(&error) => return Err(FetchError::Unsupported),
+            OutboundFailure::Io(error) if error.kind() == ErrorKind::InvalidData => return Err(FetchError::Malformed),
+            _ => {}
+        }
+        self.wanted.extend(self.asked.remove(&id));
+        self.asked_max = self.asked.len().max(1);
+        if self.asked.is_empty() {
+            self.ask_at = Instant::now() + RETRY_DELAY;
+        }
+        Ok(())
     }
 }

@@ -14,16 +14,18 @@ use libp2p::request_response::{self, ProtocolSupport};
 use std::io;
 use std::time::Duration;
 
-/// Maximum number of streams on a connection: one request, and the one before it while it closes.
+/// Maximum number of streams on a connection. A stream ends once its answer is in the socket, so a newcomer that spaces
+/// its requests can have many in flight.
 const STREAMS_MAX: usize = 2;
 
 pub(super) type Descriptions = request_response::Behaviour<PieceCodec>;
 
-pub(super) fn descriptions(support: ProtocolSupport) -> Descriptions {
+/// Sets up the serving side.
+pub(super) fn descriptions() -> Descriptions {
     let config = request_response::Config::default()
         .with_request_timeout(Duration::from_millis(DESCRIPTION_PIECE_MS_MAX))
         .with_max_concurrent_streams(STREAMS_MAX);
-    Descriptions::new([(DESCRIPTION, support)], config)
+    Descriptions::new([(DESCRIPTION, ProtocolSupport::Inbound)], config)
 }
 
 /// A part of an encoded description.

@@ -1,6 +1,8 @@
 //! The connections with one peer, of which only one is needed (`SPEC.md` N-38).
 
-use crate::bounds::{CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_TIMEOUT_MS};
+use crate::bounds::{CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_SILENCE_MS_MAX, PING_TIMEOUT_MS};
+use crate::network::transport::is_unsupported;
+use libp2p::ping;
 use libp2p::swarm::ConnectionId;
 use std::time::{Duration, Instant};
 
@@ -20,7 +22,11 @@ struct Link {
 
 impl Link {
     fn is_silent(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.answered.unwrap_or(self.since)) >= PROBE_TIME
+        self.silence(now) >= PROBE_TIME
+    }
+
+    fn silence(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.answered.unwrap_or(self.since))
     }
 }
 
@@ -49,6 +55,16 @@ impl Links {
     /// Returns whether no connection has answered a ping for longer than a working one takes.
     pub(super) fn are_silent(&self, now: Instant) -> bool {
         self.0.iter().all(|link| link.is_silent(now))
+    }
+
+    /// Returns whether the failure of a ping shows that its connection is dead (N-18).
+    pub(super) fn is_dead(&self, id: ConnectionId, failure: &ping::Failure, now: Instant) -> bool {
+        let limit = Duration::from_millis(PING_SILENCE_MS_MAX);
+        match failure {
+            ping::Failure::Timeout => self.0.iter().any(|link| link.id == id && link.silence(now) >= limit),
+            ping::Failure::Other { error } => !error.downcast_ref().is_some_and(is_unsupported),
+            ping::Failure::Unsupported => false,
+        }
     }
 
     /// Removes a closed connection. Returns whether it has been dead since a newer one was made.
@@ -118,6 +134,16 @@ mod tests {
         assert_eq!(links.excess(true, last_answer + PROBE_TIME / 2), None);
         assert_eq!(links.excess(true, last_answer + PROBE_TIME), Some(Excess::Stale));
         assert!(links.remove(id(FIRST)), "also if it closes by itself");
+    }
+
+    #[test]
+    fn a_connection_is_dead_at_the_third_timeout_and_never_for_lack_of_the_protocol_n_18() {
+        let (links, answered) = two([true, true], 0);
+        let is_dead = |failure, pings| links.is_dead(id(FIRST), &failure, answered + PROBE_TIME * pings);
+        let other = |error: std::io::Error| ping::Failure::Other { error: Box::new(error) };
+        assert_eq!([2, 3].map(|pings| is_dead(ping::Failure::Timeout, pings)), [false, true]);
+        assert!(!is_dead(other(libp2p::core::upgrade::NegotiationError::Failed.into()), 9));
+        assert!(is_dead(other(std::io::ErrorKind::BrokenPipe.into()), 0));
     }
 
     #[test]

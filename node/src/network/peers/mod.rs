@@ -13,6 +13,7 @@ pub(super) use gate::Gate;
 pub(super) use operator::Order;
 pub(crate) use operator::{PeerControl, PeerError};
 pub(crate) use quota::Bucket;
+pub(super) use quota::is_download;
 pub(crate) use rules::Listing;
 pub use rules::PeerRules;
 
@@ -351,7 +352,11 @@ impl PeerManager {
     pub(super) fn on_ping(&mut self, event: &ping::Event, now: Instant) {
         match &event.result {
             Ok(time) => self.peers.pinged(&event.peer, event.connection, *time, now),
-            Err(ping::Failure::Unsupported) => {}
+            Err(error)
+                if self
+                    .peers
+                    .peer(&event.peer)
+                    .is_some_and(|peer| !peer.links.is_dead(event.connection, error, now)) => {}
             Err(error) => {
                 // libp2p would keep a dead connection until TCP gives up.
                 tracing::debug!(peer = %event.peer, %error, "closing an unresponsive connection");

@@ -67,8 +67,8 @@ const fn txids(kind: RequestKind, bytes: usize) -> usize {
     }
 }
 
-/// Returns whether answers cost no more than reading them from the disk.
-const fn is_cheap(kind: RequestKind) -> bool {
+/// Returns whether a kind is for blocks or snapshots, whose answers cost no more than reading them from the disk.
+pub(in crate::network) const fn is_download(kind: RequestKind) -> bool {
     matches!(kind, RequestKind::Blocks | RequestKind::Snapshot)
 }
 
@@ -93,12 +93,12 @@ impl Quotas {
             bounds::STRANGER_TXIDS_PER_SECOND_MAX
         });
         let txids = u32::try_from(txids(kind, bytes)).unwrap_or(u32::MAX);
-        is_cheap(kind) || self.txids.take_many(f64::from(txids), now, rate, rate * 2.0)
+        is_download(kind) || self.txids.take_many(f64::from(txids), now, rate, rate * 2.0)
     }
 
     /// Charges the size of a response to the quota, since one txid can yield many bytes.
     pub(super) fn charge(&mut self, kind: RequestKind, bytes: usize) {
-        if !is_cheap(kind) {
+        if !is_download(kind) {
             self.txids.tokens -= f64::from(u32::try_from(bytes / ANSWER_BYTES_PER_TXID).unwrap_or(u32::MAX));
         }
     }

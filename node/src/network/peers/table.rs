@@ -1,11 +1,11 @@
 //! The table of connected peers.
 
 use super::links::{Excess, Links};
-use super::quota::Quotas;
+use super::quota::{Quotas, is_download};
 use crate::bounds::{
-    AGENT_CHARS_MAX, EARLY_STALL_MS, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX,
-    SUBSCRIBE_TIMEOUT_MS, TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX,
-    VISIT_MS, VISITORS_MAX, VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
+    AGENT_CHARS_MAX, DOWNLOAD_UNREAD_BYTES_MAX, EARLY_STALL_MS, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS,
+    STRANGER_ANSWERS_BYTES_MAX, SUBSCRIBE_TIMEOUT_MS, TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN,
+    VALIDATOR_ANSWERS_BYTES_MAX, VISIT_MS, VISITORS_MAX, VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
 };
 use crate::network::address_book::{is_circuit, is_quic, subnet};
 use crate::network::{Load, PeerInfo, Permit, RequestKind};
@@ -38,7 +38,7 @@ pub(in crate::network) struct Peer {
     pub(super) identified: bool,
     /// Whether it lists the gossipsub of votes in identify, and so will subscribe.
     has_gossip: bool,
-    links: Links,
+    pub(super) links: Links,
     /// Its open circuits, oldest first.
     circuits: Vec<(ConnectionId, Multiaddr)>,
     subscriptions: usize,
@@ -56,8 +56,8 @@ pub(in crate::network) struct Peer {
     unread: Load,
     /// Bytes of unread responses to the kinds of request that may run concurrently.
     answers: Load,
-    /// Block and snapshot requests with unread responses.
-    blocks: Load,
+    /// Bytes of unread blocks and snapshot pieces.
+    downloads: Load,
     /// Certificate requests with unread responses. Not counted for validators.
     certificates: Load,
 }
@@ -127,7 +127,7 @@ impl Peers {
             transactions: Load::default(),
             unread: Load::default(),
             answers: Load::default(),
-            blocks: Load::default(),
+            downloads: Load::default(),
             certificates: Load::default(),
         });
         peer.links.add(id, endpoint.is_listener(), now);
@@ -261,19 +261,16 @@ impl Peers {
         self.0.get_mut(peer).is_some_and(|peer| peer.quotas.allow(kind, bytes, is_validator, now))
     }
 
-    /// Returns the count of a peer's requests of a kind, if only one is allowed at a time (N-16).
-    pub(in crate::network) fn single_requests(
-        &self,
-        peer: &PeerId,
-        kind: RequestKind,
-        is_validator: bool,
-    ) -> Option<&Load> {
-        let known = self.0.get(peer)?;
-        match kind {
-            RequestKind::Blocks | RequestKind::Snapshot => Some(&known.blocks),
-            RequestKind::Certificates if !is_validator => Some(&known.certificates),
-            _ => None,
-        }
+    /// Admits a request for certificates, unless the answer to the peer's last one is unread (N-16).
+    pub(in crate::network) fn permit_for_certificates(&self, peer: &PeerId) -> Option<Permit> {
+        self.0.get(peer)?.certificates.try_acquire(1, 1)
+    }
+
+    /// Admits a request for blocks or a snapshot, unless too much of them is unread (N-16). Until the size of its
+    /// answer is known, it takes all the room.
+    pub(in crate::network) fn permit_for_download(&self, peer: &PeerId) -> Option<Permit> {
+        let unread = Some(&self.0.get(peer)?.downloads).filter(|unread| unread.amount() < DOWNLOAD_UNREAD_BYTES_MAX)?;
+        unread.try_acquire(DOWNLOAD_UNREAD_BYTES_MAX, usize::MAX)
     }
 
     /// Reserves space for a response, unless the peer has too many unread bytes (N-16). The
@@ -289,6 +286,7 @@ impl Peers {
         let peer = self.0.get_mut(peer)?;
         let max = if is_validator { VALIDATOR_ANSWERS_BYTES_MAX } else { STRANGER_ANSWERS_BYTES_MAX };
         let own = match only {
+            Some(_) if is_download(kind) => peer.downloads.try_acquire(bytes, usize::MAX)?,
             Some(only) => only,
             None => peer.answers.try_acquire(bytes, max)?,
         };

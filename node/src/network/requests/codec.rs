@@ -3,7 +3,9 @@
 
 use super::pending::{Answer, Question};
 use super::transfers::{STEP_TIME, Transfer};
-use crate::bounds::{ARRIVING_REQUESTS_BYTES_MAX, PROGRESS_BYTES, PROGRESS_STEPS_WRITTEN};
+use crate::bounds::{
+    ARRIVING_REQUESTS_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX, PROGRESS_BYTES, PROGRESS_STEPS_WRITTEN,
+};
 use crate::network::{Load, OutboundId, RequestKind};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
@@ -15,10 +17,17 @@ use tokio::time::{Instant, timeout_at};
 /// A codec for raw bodies, which are decoded elsewhere. It ends streams that make no progress.
 #[derive(Debug, Default)]
 pub struct BytesCodec {
-    /// Bytes of incomplete requests on this connection; `None` in the behaviour's own codec.
-    arriving: Option<Arc<Load>>,
+    /// The incomplete messages of this connection; `None` in the behaviour's own codec.
+    arriving: Option<Arc<Arriving>>,
     /// The request that this stream has sent.
     sent: Option<(OutboundId, Transfer)>,
+}
+
+/// Declared bytes of incomplete messages.
+#[derive(Debug, Default)]
+struct Arriving {
+    requests: Load,
+    answers: Load,
 }
 
 /// libp2p clones the behaviour's codec for each connection, and that clone for each stream. So the
@@ -45,7 +54,7 @@ impl request_response::Codec for BytesCodec {
         let unknown = || io::Error::new(io::ErrorKind::InvalidData, format!("there is no request of kind {number}"));
         let kind = RequestKind::ALL.get(usize::from(number)).copied().ok_or_else(unknown)?;
         let len = by(deadline, read_len(io, REQUEST_BYTES_MAX)).await?;
-        let permit = self.arriving.get_or_insert_default().try_acquire(len, ARRIVING_REQUESTS_BYTES_MAX);
+        let permit = self.arriving.get_or_insert_default().requests.try_acquire(len, ARRIVING_REQUESTS_BYTES_MAX);
         let _permit = permit.ok_or(io::ErrorKind::QuotaExceeded)?;
         let body = read_body(io, len, deadline, || false).await?;
         Ok(Question { kind, body, own: None })
@@ -57,6 +66,8 @@ impl request_response::Codec for BytesCodec {
     {
         let deadline = Instant::now() + STEP_TIME;
         let len = by(deadline, read_len(io, RESPONSE_BYTES_MAX)).await?;
+        let permit = self.arriving.get_or_insert_default().answers.try_acquire(len, CONNECTION_ANSWERS_BYTES_MAX);
+        let _permit = permit.ok_or(io::ErrorKind::QuotaExceeded)?;
         let mut permits = Vec::new();
         let gains_time = || {
             let permit =

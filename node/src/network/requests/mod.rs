@@ -1,5 +1,6 @@
 //! Requests and responses, with their quotas (`SPEC.md` N-14, N-16).
 
+mod backlog;
 mod codec;
 mod pending;
 mod transfers;
@@ -8,17 +9,22 @@ pub(crate) use transfers::Transfers;
 
 use super::config::NetworkConfig;
 use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, network_name, request_protocol};
-use super::peers::PeerManager;
+use super::peers::{PeerManager, is_download};
 use super::{Counters, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use crate::bounds::{REQUEST_DURATION_MS_MAX, REQUEST_STREAMS_MAX};
+use backlog::Backlog;
 use codec::BytesCodec;
 use libp2p::PeerId;
 use libp2p::request_response::{self, Message, ProtocolSupport, ResponseChannel};
 use pending::{Answer, Asked, Inbound, Outbound, Question, failure};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
-use transfers::Transfer;
+use transfers::{STEP_TIME, Transfer};
+
+/// Size of an answer that is too short to fill any line, in bytes.
+const PACKET_BYTES: usize = 1_500;
 
 /// libp2p's behaviour for requests of all kinds.
 pub(super) type RequestResponse = request_response::Behaviour<BytesCodec>;
@@ -47,13 +53,20 @@ pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
 pub(super) struct Requests {
     outbound: Outbound,
     inbound: Inbound,
+    backlog: Backlog,
     transfers: Arc<Transfers>,
     counters: Counters,
 }
 
 impl Requests {
     pub(super) fn new(transfers: Arc<Transfers>, counters: Counters) -> Self {
-        Self { outbound: Outbound::default(), inbound: Inbound::default(), transfers, counters }
+        Self {
+            outbound: Outbound::default(),
+            inbound: Inbound::default(),
+            backlog: Backlog::default(),
+            transfers,
+            counters,
+        }
     }
 
     /// Returns whether a long answer is on its way from or to a peer. Pings wait behind it, and its
@@ -82,19 +95,26 @@ impl Requests {
             return Err(RequestFailure::Busy);
         }
         let question = Question { kind, body, own: Some((id, self.transfer(peer))) };
-        self.outbound.sent(protocol.send_request(&peer, question), id, peer);
+        self.outbound.sent(protocol.send_request(&peer, question), id, peer, kind);
         Ok(())
     }
 
-    /// Answers a peer's request, unless too many answers are unread.
+    /// Answers a peer's request, unless too many answers are unread. Returns the request that waited for this one.
     pub(super) fn respond(
         &mut self,
         protocol: &mut RequestResponse,
         manager: &mut PeerManager,
         id: InboundId,
         body: Vec<u8>,
-    ) {
-        let Some(Asked { peer, channel, kind, only, .. }) = self.inbound.take(id) else { return };
+    ) -> Option<Event> {
+        let asked = self.inbound.take(id)?;
+        let peer = asked.peer;
+        self.send_answer(protocol, manager, asked, body);
+        self.next_in_backlog(manager, peer)
+    }
+
+    fn send_answer(&mut self, protocol: &mut RequestResponse, manager: &mut PeerManager, asked: Asked, body: Vec<u8>) {
+        let Asked { peer, channel, kind, only, .. } = asked;
         if body.len() > RESPONSE_BYTES_MAX {
             tracing::error!(bytes = body.len(), "a response is too large to be sent");
             return;
@@ -109,6 +129,7 @@ impl Requests {
             return manager.disconnect_slowest_reader();
         };
         permits.push(shared);
+        self.note_answer(peer, kind, &body);
         // An error means that the requester is gone or has waited too long.
         let _ = protocol.send_response(channel, Answer { body, permits, transfer: Some(self.transfer(peer)) });
     }
@@ -122,58 +143,89 @@ impl Requests {
     pub(super) fn on_event(&mut self, manager: &mut PeerManager, event: Exchange) -> Option<Event> {
         match event {
             Exchange::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
-                let Question { kind, body, .. } = request;
-                let id = self.admit(manager, peer, kind, body.len(), channel)?;
-                Some(Event::Request { id, peer, kind, body })
+                self.admit(manager, peer, request, channel)
             }
             Exchange::Message { message: Message::Response { request_id, response }, .. } => {
-                let (id, peer) = self.outbound.done(request_id)?;
+                let (id, peer, kind) = self.outbound.done(request_id)?;
+                self.note_answer(peer, kind, &response.body);
                 Some(Event::Response { id, peer, body: response.body })
             }
             Exchange::OutboundFailure { request_id, error, .. } => {
-                let (id, _) = self.outbound.done(request_id)?;
+                let (id, ..) = self.outbound.done(request_id)?;
                 Some(Event::RequestFailed { id, failure: failure(&error) })
             }
-            // The channel is now closed, so periodic maintenance will drop the request.
-            Exchange::InboundFailure { .. } | Exchange::ResponseSent { .. } => None,
+            // The answer's reservations are free again. Periodic maintenance drops a request that got none.
+            Exchange::InboundFailure { peer, .. } | Exchange::ResponseSent { peer, .. } => {
+                self.next_in_backlog(manager, peer)
+            }
         }
     }
 
-    /// Registers a peer's request. Returning `None` drops the channel, which refuses the request.
+    /// Notes an answer from or to a peer. The many short answers of a download delay pings as a long one does.
+    fn note_answer(&self, peer: PeerId, kind: RequestKind, body: &[u8]) {
+        if is_download(kind) && body.len() > PACKET_BYTES {
+            self.transfer(peer).set_busy(Instant::now() + STEP_TIME);
+        }
+    }
+
+    /// Registers a peer's request, and returns the request to serve now. Dropping the channel refuses it.
     fn admit(
         &mut self,
         manager: &mut PeerManager,
         peer: PeerId,
-        kind: RequestKind,
-        bytes: usize,
+        Question { kind, body, .. }: Question,
         channel: ResponseChannel<Answer>,
-    ) -> Option<InboundId> {
+    ) -> Option<Event> {
         let (now, is_validator) = (Instant::now(), manager.is_validator(&peer));
         if kind == RequestKind::Query && !is_validator {
             return None; // only validators poll (S-12)
         }
-        if !manager.peers.allow_request(&peer, kind, bytes, is_validator, now) {
+        if !manager.peers.allow_request(&peer, kind, body.len(), is_validator, now) {
             self.counters.requests_over_quota.inc();
             manager.penalize_over_quota(peer, now);
             return None;
         }
-        let id = match manager.peers.single_requests(&peer, kind, is_validator).map(|load| load.try_acquire(1, 1)) {
-            Some(None) => None, // the previous response is unread
-            only => {
-                self.inbound.wait_for(Asked { peer, kind, channel, only: only.flatten(), since: now }, is_validator)
+        let mut asked = Asked { peer, kind, channel, only: None, since: now };
+        if is_download(kind) {
+            if !self.backlog.push(asked, body) {
+                self.counters.requests_dropped.inc();
             }
-        };
+            return self.next_in_backlog(manager, peer);
+        }
+        if kind == RequestKind::Certificates && !is_validator {
+            asked.only = manager.peers.permit_for_certificates(&peer);
+            if asked.only.is_none() {
+                self.counters.requests_dropped.inc();
+                return None;
+            }
+        }
+        self.serve(asked, body, is_validator)
+    }
+
+    /// Returns a peer's oldest waiting request, if it may be served now.
+    fn next_in_backlog(&mut self, manager: &PeerManager, peer: PeerId) -> Option<Event> {
+        let only = Some(manager.peers.permit_for_download(&peer)?);
+        let (asked, body) = self.backlog.pop(&peer)?;
+        self.serve(Asked { only, ..asked }, body, manager.is_validator(&peer))
+    }
+
+    fn serve(&mut self, asked: Asked, body: Vec<u8>, is_validator: bool) -> Option<Event> {
+        let Asked { peer, kind, .. } = asked;
+        let id = self.inbound.wait_for(asked, is_validator);
         if id.is_none() {
             self.counters.requests_dropped.inc();
         }
-        id
+        Some(Event::Request { id: id?, peer, kind, body })
     }
 
-    /// Forgets the requests of peers that have timed out or whose connection is gone.
-    pub(super) fn forget_closed(&mut self) {
-        let now = Instant::now();
+    /// Forgets the requests of peers that have timed out or whose connection is gone. Call it once a second.
+    pub(super) fn on_tick(&mut self, now: Instant) {
         self.inbound.forget_closed(now);
+        self.counters.requests_dropped.inc_by(self.backlog.expire(now));
         self.transfers.forget_old(now);
+        if self.outbound.awaits(RequestKind::Blocks) {
+            self.transfers.block_wait_seconds.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Forgets the requests of a node that has stopped. The next one reuses their ids.

@@ -12,7 +12,7 @@ use std::time::Instant;
 /// Outgoing requests awaiting a response.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
-    waiting: HashMap<OutboundRequestId, (OutboundId, PeerId)>,
+    waiting: HashMap<OutboundRequestId, (OutboundId, PeerId, RequestKind)>,
     per_peer: HashMap<PeerId, usize>,
 }
 
@@ -23,23 +23,28 @@ impl Outbound {
         self.per_peer.get(peer).copied().unwrap_or(0) < REQUESTS_PER_PEER_MAX
     }
 
+    /// Returns whether a request of this kind is in flight.
+    pub(super) fn awaits(&self, kind: RequestKind) -> bool {
+        self.waiting.values().any(|(.., other)| *other == kind)
+    }
+
     /// Notes a request that was sent.
-    pub(super) fn sent(&mut self, request: OutboundRequestId, id: OutboundId, peer: PeerId) {
-        self.waiting.insert(request, (id, peer));
+    pub(super) fn sent(&mut self, request: OutboundRequestId, id: OutboundId, peer: PeerId, kind: RequestKind) {
+        self.waiting.insert(request, (id, peer, kind));
         let count = self.per_peer.entry(peer).or_insert(0);
         *count = count.saturating_add(1);
     }
 
-    /// Removes a finished request and returns its id and peer.
-    pub(super) fn done(&mut self, request: OutboundRequestId) -> Option<(OutboundId, PeerId)> {
-        let (id, peer) = self.waiting.remove(&request)?;
+    /// Removes a finished request and returns its id, peer and kind.
+    pub(super) fn done(&mut self, request: OutboundRequestId) -> Option<(OutboundId, PeerId, RequestKind)> {
+        let (id, peer, kind) = self.waiting.remove(&request)?;
         if let Some(count) = self.per_peer.get_mut(&peer) {
             *count = count.saturating_sub(1);
             if *count == 0 {
                 self.per_peer.remove(&peer);
             }
         }
-        Some((id, peer))
+        Some((id, peer, kind))
     }
 }
 

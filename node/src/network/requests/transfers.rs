@@ -6,6 +6,7 @@ use crate::mutex::lock;
 use crate::network::{Load, OutboundId, Permit};
 use libp2p::PeerId;
 use std::collections::HashMap;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,8 @@ pub(crate) struct Transfers {
     state: Mutex<State>,
     /// Bytes of incomplete answers that have counted as progress.
     arriving: Load,
+    /// Number of seconds in which this node has waited for requested blocks to arrive.
+    pub(crate) block_wait_seconds: AtomicU64,
 }
 
 /// Each time is the deadline of the next step.

@@ -2,6 +2,7 @@
 
 mod corked;
 mod listen;
+mod lookup;
 mod muxer;
 mod names;
 mod quic;
@@ -9,7 +10,7 @@ mod unread;
 
 pub(crate) use listen::check_free;
 pub(super) use listen::{available, listen};
-pub(super) use names::listed;
+pub(super) use lookup::listed;
 
 use super::address_book::split_peer;
 use super::config::NetworkError;
@@ -19,7 +20,7 @@ use libp2p::core::ConnectedPoint;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::Boxed;
 use libp2p::core::transport::timeout::TransportTimeout;
-use libp2p::core::upgrade::Version;
+use libp2p::core::upgrade::{NegotiationError, Version};
 use libp2p::identity::Keypair;
 use libp2p::metrics::BandwidthTransport;
 use libp2p::{PeerId, Transport, noise, swarm, tcp};
@@ -60,8 +61,9 @@ fn direct(keypair: &Keypair, quic: Quic) -> Result<Boxed<(PeerId, StreamMuxerBox
     });
     let own = keypair.public().to_peer_id();
     let checked = by_ip.and_then(move |connection, endpoint| ready(check_peer(own, connection, &endpoint)));
-    let by_name = Names::new(checked.boxed());
-    Ok(TransportTimeout::new(by_name, Duration::from_millis(CONNECT_TIMEOUT_MS)).boxed())
+    // Lookups have their own time limit, since they would use up that of a distant peer's handshake.
+    let timely = TransportTimeout::new(checked, Duration::from_millis(CONNECT_TIMEOUT_MS));
+    Ok(Names::new(timely.boxed()).boxed())
 }
 
 /// Fails the dial of an address at which another node answers. The swarm checks only the first
@@ -97,9 +99,23 @@ fn noise(keypair: &Keypair) -> Result<noise::Config, NetworkError> {
 }
 
 /// Returns the settings of a node's swarm: tasks on tokio, and a minute for idle connections.
+///
+/// Each request saves a round trip if you add `.with_substream_upgrade_protocol_override(Version::V1Lazy)`, as `timed`
+/// does. Your own behaviours then see an I/O error where a peer lacks their protocol.
 #[must_use]
 pub fn swarm_config() -> swarm::Config {
     swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT)
+}
+
+/// Returns [`swarm_config`] for a swarm with only our own behaviours. A request then leaves together with the name of
+/// its protocol, instead of waiting for the peer to confirm it.
+pub(super) fn lazy_swarm_config() -> swarm::Config {
+    swarm_config().with_substream_upgrade_protocol_override(Version::V1Lazy)
+}
+
+/// Returns whether a stream has failed because the peer lacks its protocol, as [`lazy_swarm_config`] reports that.
+pub(super) fn is_unsupported(error: &io::Error) -> bool {
+    matches!(error.get_ref().and_then(|cause| cause.downcast_ref()), Some(NegotiationError::Failed))
 }
 
 /// Adds bandwidth metrics in `registry` to a transport.

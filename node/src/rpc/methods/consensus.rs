@@ -10,7 +10,7 @@ use crate::rpc::method::{Access, Args};
 use crate::status::health::Margin;
 use crate::status::quorum::{Heard, launch};
 use crate::status::signing::Outlook;
-use crate::status::sync_state::{SyncState, lost_blocks};
+use crate::status::sync_state::{SyncState, losing_ground, lost_blocks, trend};
 use crate::status::validators::{Membership, ValidatorStatuses};
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
@@ -231,6 +231,9 @@ fn status_sentence(
         _ => (facts.sentence(), facts.needs_bond(all)),
     };
     if let Some(warning) = crate::status::health::halt_warning(&context.view) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
+    if let Some(warning) = trend(&context.view).and_then(losing_ground) {
         status.push_str(&format!(" Warning: {warning}."));
     }
     let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);

@@ -11,7 +11,7 @@ use crate::clock;
 use crate::network::Reach;
 use crate::status::liveness::Liveness;
 use crate::status::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
-use crate::status::sync_state::SyncState;
+use crate::status::sync_state::{SyncState, losing_ground, trend};
 use crate::view::{GapCause, TipAge, View};
 use axum::http::StatusCode;
 use check::{Check, CheckStatus};
@@ -36,6 +36,8 @@ struct Facts {
     height: u64,
     interval_ms: u64,
     sync: SyncState,
+    /// The reason for which a node that fetches blocks comes no closer.
+    losing: Option<String>,
     gap: Option<GapCause>,
     peers: usize,
     /// Unreachable bootstrap addresses, each with the reason.
@@ -229,6 +231,7 @@ impl Facts {
             height: state.height.0,
             interval_ms: view.genesis.params.block_interval_ms,
             sync: SyncState::of(view),
+            losing: trend(view).and_then(losing_ground),
             gap: view.gap(),
             peers: view.peers.load().len(),
             unreachable: unreachable(view),
@@ -278,7 +281,7 @@ impl Facts {
             SyncState::FetchingBlocks if self.peers == 0 => "unknown without a peer".to_owned(),
             // The check `peers` fails for this.
             SyncState::Following if self.is_cut_off => "level until it lost its peers".to_owned(),
-            state => state.to_string(),
+            state => self.losing.as_ref().map_or_else(|| state.to_string(), |losing| format!("{state}, but {losing}")),
         };
         Check::new("sync", self.sync == SyncState::Following, text)
     }

@@ -26,6 +26,7 @@ fn well() -> Facts {
         height: 7,
         interval_ms: 30_000,
         sync: SyncState::Following,
+        losing: None,
         gap: None,
         peers: 3,
         unreachable: Vec::new(),

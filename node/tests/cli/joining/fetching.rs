@@ -134,8 +134,13 @@ fn a_wrong_endless_or_missing_description_is_named() {
 
 #[test]
 fn a_description_that_trickles_is_given_up() {
-    let slow =
-        Stranger::start(PROTOCOL, |_| Reply::After(Duration::from_millis(500), framed(4 << 20, &[0; PIECE_BYTES])));
+    // The line carries two pieces a second, however many are requested.
+    let mut line_free = std::time::Instant::now();
+    let slow = Stranger::start(PROTOCOL, move |_| {
+        let now = std::time::Instant::now();
+        line_free = line_free.max(now) + Duration::from_millis(500);
+        Reply::After(line_free - now, framed(4 << 20, &[0; PIECE_BYTES]))
+    });
     refused(&slow.address, 2, &["did not arrive within 20 s"]);
 }
 

@@ -13,7 +13,7 @@ const NAME: &str = "/dnsaddr/seeds.test";
 /// Length of the header of a DNS message, in bytes.
 const HEADER_BYTES: usize = 12;
 
-/// A DNS server that answers every question with the same TXT records.
+/// A DNS server that answers every question for a list with the same TXT records, and no other question.
 struct Dns {
     seeds: Arc<Mutex<Vec<String>>>,
     /// A script that runs its arguments with this server as the system's.
@@ -63,7 +63,9 @@ fn response(query: &[u8], flags: u16, seeds: &[String]) -> Vec<u8> {
 async fn send_to_tcp(socket: UdpSocket) {
     let mut query = [0; 1_500];
     while let Ok((_, client)) = socket.recv_from(&mut query).await {
-        socket.send_to(&response(&query, 0x8780, &[]), client).await.unwrap();
+        if query[HEADER_BYTES + 1..].starts_with(b"_dnsaddr") {
+            socket.send_to(&response(&query, 0x8780, &[]), client).await.unwrap();
+        }
     }
 }
 
@@ -122,4 +124,19 @@ fn one_current_seed_among_dead_and_stale_ones_is_enough_n_44() {
         assert!(ran.out.contains(hash) && ran.err.contains("is left out"), "{}{}", ran.out, ran.err);
     }
     Node::start(network.wrapped(&dns.wrapper(), "follower").args(["--bootstrap", NAME])).await_ready();
+}
+
+/// Regression test: the lookup of the whole list timed out, and the message blamed only `resolv.conf`.
+#[test]
+fn a_silent_name_in_a_list_is_named_and_hides_no_other_seed_n_18() {
+    if !can_mount() {
+        return;
+    }
+    let (dns, (working, network)) = (Dns::start(), seed());
+    let silent = format!("/dns4/retired.test/tcp/1/p2p/{}", PeerId::random());
+    dns.list(vec![silent.clone()]);
+    let node = Node::start(network.wrapped(&dns.wrapper(), "follower").args(["--bootstrap", NAME]));
+    node.await_health("the DNS lookup of retired.test failed: no server answers for this name");
+    dns.list(vec![silent.clone(), working.address().to_owned(), silent, NAME.to_owned()]);
+    node.await_ready();
 }

@@ -72,6 +72,22 @@ async fn the_largest_bodies_pass_and_larger_ones_are_refused_on_a_connection_tha
     assert!(!one.has_seen(|event| matches!(event, Event::PeerGone(_))));
 }
 
+/// Regression test: only the first was answered, so a distant node got one answer in each round trip.
+#[tokio::test]
+async fn requests_for_blocks_that_arrive_together_are_all_served_n_16() {
+    let (mut one, mut two) = pair(TCP).await;
+    // A refusal, a short answer and one that must be read first each release the next request.
+    let sizes = [None, Some(1), Some(3 << 20), Some(2)];
+    for id in 0..4 {
+        ask(&one, id.into(), &two, RequestKind::Blocks, vec![id]).await;
+    }
+    for size in sizes {
+        let (id, _, body) = asked(&mut two).await;
+        two.tell(size.map_or(Command::Refuse(id), |size| Command::Respond(id, vec![0; size]))).await;
+        assert_eq!(outcome(&mut one, body[0].into()).await.ok().map(|body| body.len()), size);
+    }
+}
+
 #[tokio::test]
 async fn a_refused_request_fails_at_once_and_the_next_one_works() {
     let (mut one, mut two) = pair(TCP).await;

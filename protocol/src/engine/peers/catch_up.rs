@@ -3,8 +3,10 @@
 
 use super::Purpose;
 use super::early::{EarlyBlocks, GivenBlocks};
+use super::source::{Asked, REQUESTS_MAX, Source};
 use crate::block::CommittedBlock;
-use crate::bounds::{ANSWER_BLOCKS_BYTES, BLOCK_SOURCES_MAX, EARLY_BLOCKS_BYTES_MAX, REQUEST_BLOCKS_MAX};
+use crate::bounds::{ANSWER_BLOCKS_BYTES, BLOCK_SOURCES_MAX, EARLY_BLOCKS_BYTES_MAX};
+use crate::codec::encoded_len;
 use crate::engine::api::{Destination, Effect, Offence, Time};
 use crate::engine::context::StepContext;
 use crate::engine::{PeerTag, Peers, RequestId, Usage, earlier};
@@ -14,20 +16,16 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Number of blocks in the first request to a peer.
-const PACE_FIRST: u32 = 8;
-/// Target response time, in milliseconds. A slower response halves the next request, and a faster
-/// one doubles it.
-const PACE_MS: u64 = 1_000;
 /// Time to wait for our own decision before fetching a block that others have decided, in
 /// milliseconds.
 const HINT_GRACE_MS: u64 = 250;
 /// Timeout of a block request that makes no progress, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u64 = 10_000;
-/// Timeout of a request for the next blocks if another peer could serve them, in milliseconds.
+/// Timeout of a request for the next blocks if another peer could serve them, in milliseconds. The peer's distance
+/// is added.
 const NEXT_BLOCKS_TIMEOUT_MS: u64 = 2_000;
 /// Time to wait for the next block before asking any peer, regardless of its claimed height, in
-/// milliseconds.
+/// milliseconds. The distance of the nearest peer that claims it is added.
 const AWAITED_MS: u64 = 2_500;
 /// Delay before asking yet another peer for an overdue block, in milliseconds. Doubles each time,
 /// since the link may just be slow.
@@ -35,8 +33,6 @@ const AWAITED_AGAIN_MS: u64 = 15_000;
 /// Maximum time that out-of-order blocks are buffered, in milliseconds. A peer may invent blocks
 /// far above the tip.
 const EARLY_MS_MAX: u64 = 60_000;
-/// After a useless answer, skip the peer for this many times the duration of the request (N-22).
-const CATCH_UP_REST: u64 = 8;
 /// Time without an available source before a backed-off peer is asked anyway, in milliseconds.
 /// After a partition, all peers may be backed off.
 const LAST_RESORT_MS: u64 = 2_000;
@@ -44,59 +40,6 @@ const LAST_RESORT_MS: u64 = 2_000;
 /// Returns the height after the last block of a request.
 fn end(request: &BlocksRequest) -> u64 {
     request.from.0 + u64::from(request.count)
-}
-
-/// A block request in flight.
-#[derive(Clone, Copy, Debug, Hash)]
-struct Asked {
-    id: RequestId,
-    request: BlocksRequest,
-    at: Time,
-    /// Time of the request, or of the last progress of its answer.
-    heard_at: Time,
-}
-
-/// A peer as a source of blocks.
-#[derive(Clone, Copy, Debug, Hash)]
-struct Source {
-    /// The height the peer claims. Reset after a useless answer.
-    claimed: Height,
-    /// Number of blocks to request next.
-    pace: u32,
-    asked: Option<Asked>,
-    /// End of the backoff, during which other peers are preferred.
-    rests_until: Time,
-}
-
-impl Source {
-    const NEW: Self = Self { claimed: Height(0), pace: PACE_FIRST, asked: None, rests_until: Time(0) };
-
-    /// Returns whether it can be asked for the block at a height.
-    fn is_free(&self, height: Height, now: Time) -> bool {
-        self.asked.is_none() && self.claimed >= height && self.rests_until <= now
-    }
-
-    /// Backs off from a peer after a useless answer, to bound the time it can waste. Also shrinks
-    /// its next request, in case the link is slow.
-    fn rest(&mut self, asked_at: Time, now: Time) {
-        let rest = now.micros_since(asked_at).saturating_mul(CATCH_UP_REST);
-        let pace = (self.pace / 2).max(1);
-        *self = Self { rests_until: Time(now.0.saturating_add(rest)), pace, ..Self::NEW };
-    }
-
-    /// Adjusts the request size after a response. Slow peers get small requests, so that they delay
-    /// few blocks.
-    fn note_answer(&mut self, asked: &Asked, blocks: u32, now: Time) {
-        self.rests_until = Time(0);
-        self.pace = if now.micros_since(asked.at) > PACE_MS * 1_000 {
-            self.pace / 2
-        } else if blocks < asked.request.count {
-            blocks // the response was full
-        } else {
-            self.pace.saturating_mul(2).min(REQUEST_BLOCKS_MAX as u32)
-        };
-        self.pace = self.pace.max(1);
-    }
 }
 
 /// A block to request from any peer once it is overdue, since the peers that claim it may withhold
@@ -135,14 +78,14 @@ impl CatchUp {
     }
 
     fn requests(&self) -> impl Iterator<Item = &Asked> {
-        self.sources.values().filter_map(|source| source.asked.as_ref())
+        self.sources.values().flat_map(|source| &source.asked)
     }
 
     /// Returns a peer's entry, creating it if needed. A full table evicts the peer whose backoff
     /// ends earliest.
     fn source(&mut self, peer: PeerTag) -> &mut Source {
         if self.sources.len() >= BLOCK_SOURCES_MAX && !self.sources.contains_key(&peer) {
-            let idle = self.sources.iter().min_by_key(|(_, source)| (source.asked.is_some(), source.rests_until));
+            let idle = self.sources.iter().min_by_key(|(_, source)| (!source.asked.is_empty(), source.rests_until));
             if let Some(idle) = idle.map(|(peer, _)| *peer) {
                 self.sources.remove(&idle);
             }
@@ -153,7 +96,7 @@ impl CatchUp {
     /// Notes progress of an answer (N-22).
     pub fn note_progress(&mut self, id: RequestId, request: BlocksRequest, now: Time) {
         self.arriving.insert(id, (request, now));
-        let asked = self.sources.values_mut().filter_map(|source| source.asked.as_mut());
+        let asked = self.sources.values_mut().flat_map(|source| &mut source.asked);
         asked.filter(|asked| asked.id == id).for_each(|asked| asked.heard_at = now);
     }
 
@@ -175,35 +118,45 @@ impl CatchUp {
     fn end_request(&mut self, id: RequestId) -> Option<(&mut Source, Asked)> {
         self.arriving.remove(&id);
         self.sources.values_mut().find_map(|source| {
-            let asked = source.asked.take_if(|asked| asked.id == id)?;
+            let asked = source.take(|asked| asked.id == id)?;
             Some((source, asked))
         })
     }
 
     /// Drops expired requests and blocks, and peers that have nothing to offer.
     fn tidy(&mut self, next: Height, now: Time) {
-        let is_anybody_free = self.sources.values().any(|source| source.is_free(next, now));
+        let free = self.sources.values().filter(|source| source.is_free(next, now)).count();
         self.arriving.retain(|_, (_, heard_at)| heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) > now);
         let copies: Vec<(RequestId, Height)> = self.copies(next).collect();
         for source in self.sources.values_mut() {
-            let Some(Asked { id, request, at, heard_at }) = source.asked else { continue };
-            // Our own line may be the slow one, and more copies would only share it. So an arriving
-            // answer gives way only once another peer was faster, and to one other request.
-            let is_arriving = copies.iter().any(|(other, from)| *other != id || *from == next);
-            let gives_way = is_anybody_free && request.from <= next && !is_arriving;
-            let is_late = gives_way && at.plus_ms(NEXT_BLOCKS_TIMEOUT_MS) <= now;
-            if is_late || heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) <= now {
-                source.rest(at, now);
+            let is_another_free = free > usize::from(source.is_free(next, now));
+            let timeout_ms = NEXT_BLOCKS_TIMEOUT_MS + source.window.distance_ms();
+            let gives_way = |asked: &Asked| {
+                // Our own line may be the slow one, and more copies would only share it. So an arriving
+                // answer gives way only once another peer was faster, and to one other request.
+                let is_arriving = copies.iter().any(|(other, from)| *other != asked.id || *from == next);
+                let is_late = asked.request.from <= next && asked.ticket.at.plus_ms(timeout_ms) <= now;
+                is_late && is_another_free && !is_arriving
+            };
+            if let Some(late) = source.take(gives_way) {
+                source.rest(late.ticket.at, now);
+            }
+            while let Some(silent) = source.take(|asked| asked.heard_at.plus_ms(CATCH_UP_TIMEOUT_MS) <= now) {
+                source.note_failure(&silent, now);
             }
         }
-        self.sources.retain(|_, source| source.claimed >= next || source.asked.is_some() || source.rests_until > now);
+        self.sources.retain(|_, source| source.claimed >= next || !source.asked.is_empty() || source.rests_until > now);
         self.early.retain(|given| given.heard_at.plus_ms(EARLY_MS_MAX) > now);
         let claimants = self.sources.values().filter(|source| source.claimed >= next);
-        let is_claimed = claimants.clone().next().is_some();
-        let new = || Awaited { height: next, at: now.plus_ms(AWAITED_MS), pause_ms: AWAITED_AGAIN_MS };
-        self.awaited = self.awaited.filter(|awaited| awaited.height == next).or_else(|| is_claimed.then(new));
+        let nearest_ms = claimants.clone().map(|source| source.window.distance_ms()).min();
+        let new = |distance_ms| Awaited {
+            height: next,
+            at: now.plus_ms(AWAITED_MS + distance_ms),
+            pause_ms: AWAITED_AGAIN_MS,
+        };
+        self.awaited = self.awaited.filter(|awaited| awaited.height == next).or_else(|| nearest_ms.map(new));
         // A peer with a request in flight cannot be the last resort.
-        let all_rest = claimants.clone().any(|source| source.asked.is_none())
+        let all_rest = claimants.clone().any(|source| source.asked.is_empty())
             && claimants.clone().all(|source| !source.is_free(next, now));
         // A request for a fork proof (T-4) fetches no missing blocks.
         let is_asked = self.requests().any(|asked| end(&asked.request) > next.0);
@@ -229,22 +182,28 @@ impl CatchUp {
     /// Returns the next request and its peer, if a peer is available and the buffer has room.
     fn next_request(&self, next: Height, now: Time) -> Option<(PeerTag, BlocksRequest)> {
         let (from, gap) = self.first_gap(next);
-        let awaited = (self.requests().count() + 1) * ANSWER_BLOCKS_BYTES;
-        if from > next && self.early.bytes() + awaited > EARLY_BLOCKS_BYTES_MAX {
-            return None;
-        }
-        let free = self.sources.iter().filter(|(_, source)| source.is_free(from, now));
+        let busy = self.sources.values().filter(|source| !source.asked.is_empty()).count();
+        let requests = self.requests().count();
+        let fits = |source: &Source| {
+            let is_idle = source.asked.is_empty();
+            let awaited = (busy + usize::from(is_idle)) * ANSWER_BLOCKS_BYTES;
+            from == next
+                || (self.early.bytes() + awaited <= EARLY_BLOCKS_BYTES_MAX && (is_idle || requests < REQUESTS_MAX))
+        };
+        let free = self.sources.iter().filter(|(_, source)| source.is_free(from, now) && fits(source));
         let last_resort = || {
             let is_due = self.all_rest_since.is_some_and(|since| since.plus_ms(LAST_RESORT_MS) <= now);
-            let is_claimant = |source: &Source| source.asked.is_none() && source.claimed >= from;
+            let is_claimant = |source: &Source| source.asked.is_empty() && source.claimed >= from && fits(source);
             let claimants = self.sources.iter().filter(|(_, source)| is_due && is_claimant(source));
             claimants.min_by_key(|(_, source)| source.rests_until)
         };
         // Give the lowest blocks to the fastest peer, since everything else waits for them.
-        let (peer, source) = free.max_by_key(|(_, source)| source.pace).or_else(last_resort)?;
-        let claimed = source.claimed.0 - from.0 + 1;
-        let count = u64::from(source.pace).min(gap).min(claimed);
-        Some((*peer, BlocksRequest { from, count: u32::try_from(count).unwrap_or(PACE_FIRST) }))
+        let speed = |source: &Source| (source.window.rate(), source.request_blocks());
+        let (peer, source) = free.max_by_key(|(_, source)| speed(source)).or_else(last_resort)?;
+        // The range may reach beyond the claim, which is a round trip old when the peer answers. A distant node that
+        // stopped there would always trail the chain by that time.
+        let count = source.request_blocks().min(gap);
+        Some((*peer, BlocksRequest { from, count: u32::try_from(count).unwrap_or(1) }))
     }
 }
 
@@ -309,17 +268,24 @@ impl StepContext<'_> {
         }
     }
 
+    /// Records the round trip of a status request, if the peer is a source of blocks.
+    pub fn note_round_trip(&mut self, peer: PeerTag, asked_at: Time) {
+        if let Some(source) = self.peers.catch_up.sources.get_mut(&peer) {
+            source.window.note_round_trip(self.now.micros_since(asked_at));
+        }
+    }
+
     /// Asks a peer for the block at a height that this node has decided differently (T-4).
     pub fn request_proof(&mut self, height: Height, peer: PeerTag) {
-        let source = *self.peers.catch_up.source(peer);
-        if source.asked.is_none() && source.rests_until <= self.now {
+        let source = self.peers.catch_up.source(peer);
+        if source.asked.is_empty() && source.rests_until <= self.now {
             self.request_blocks(peer, BlocksRequest { from: height, count: 1 });
         }
     }
 
     fn request_blocks(&mut self, peer: PeerTag, request: BlocksRequest) {
         let id = self.request(Purpose::Blocks(request), Destination::Peer(peer), Request::Blocks(request));
-        self.peers.catch_up.source(peer).asked = Some(Asked { id, request, at: self.now, heard_at: self.now });
+        self.peers.catch_up.source(peer).begin(id, request, self.now);
         self.peers.catch_up.all_rest_since = None;
     }
 
@@ -335,22 +301,23 @@ impl StepContext<'_> {
             self.effect(Effect::Penalty(peer, offence));
             return self.on_no_blocks(id);
         }
-        let Some(count) = u32::try_from(blocks.len()).ok().filter(|count| *count > 0) else {
+        if blocks.is_empty() {
             return self.on_no_blocks(id);
-        };
+        }
+        let bytes = blocks.iter().map(|block| encoded_len(&**block)).sum();
         let catch_up = &mut self.peers.catch_up;
         let (mut asked_at, mut heard_at) = (self.now, self.now);
         if let Some((source, asked)) = catch_up.end_request(id) {
-            source.note_answer(&asked, count, self.now);
-            (asked_at, heard_at) = (asked.at, asked.heard_at);
+            source.note_answer(&asked, blocks.len(), bytes, self.now);
+            (asked_at, heard_at) = (asked.ticket.at, asked.heard_at);
         }
-        catch_up.early.insert(request.from, GivenBlocks { peer, asked_at, heard_at, blocks });
+        catch_up.early.insert(request.from, GivenBlocks { peer, asked_at, heard_at, blocks }, bytes);
     }
 
     /// Records that a block request returned nothing.
     pub fn on_no_blocks(&mut self, id: RequestId) {
         if let Some((source, asked)) = self.peers.catch_up.end_request(id) {
-            source.rest(asked.at, self.now);
+            source.note_failure(&asked, self.now);
         }
     }
 

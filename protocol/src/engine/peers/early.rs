@@ -2,7 +2,6 @@
 
 use crate::block::CommittedBlock;
 use crate::bounds::{EARLY_ANSWER_BYTES_MIN, EARLY_BLOCKS_BYTES_MAX};
-use crate::codec::encoded_len;
 use crate::engine::{PeerTag, Time, Usage};
 use crate::validator::Height;
 use alloc::collections::BTreeMap;
@@ -43,11 +42,10 @@ impl EarlyBlocks {
 
     /// Buffers blocks starting at `from`. On overflow, the highest blocks are dropped and requested
     /// again later.
-    pub fn insert(&mut self, from: Height, given: GivenBlocks) {
+    pub fn insert(&mut self, from: Height, given: GivenBlocks, bytes: usize) {
         if self.answers.contains_key(&from) {
             return;
         }
-        let bytes: usize = given.blocks.iter().map(|block| encoded_len(&**block)).sum();
         let bytes = bytes.max(EARLY_ANSWER_BYTES_MIN);
         self.bytes += bytes;
         self.answers.insert(from, (given, bytes));
@@ -114,7 +112,7 @@ mod tests {
     fn the_highest_blocks_make_room_for_lower_ones_n_22() {
         let mut early = EarlyBlocks::default();
         for from in (2..2_000).rev() {
-            early.insert(Height(from), given(from, 1));
+            early.insert(Height(from), given(from, 1), 1);
             assert!(early.usage().fits());
         }
         let held: Vec<_> = early.spans().collect();
@@ -126,7 +124,7 @@ mod tests {
     fn blocks_come_out_in_order_and_none_twice() {
         let mut early = EarlyBlocks::default();
         for (from, count) in [(5, 4), (3, 4), (20, 1)] {
-            early.insert(Height(from), given(from, count));
+            early.insert(Height(from), given(from, count), 1);
         }
         let mut take = |next| {
             let taken = early.take(Height(next))?;

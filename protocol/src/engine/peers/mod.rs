@@ -23,14 +23,17 @@
 //! - Requests that a peer can provoke for free get only a part of the capacity, so that they cannot
 //!   displace those that votes and blocks need.
 //!
-//! [`bodies`] fetches transactions, [`catch_up`] fetches blocks, and [`early`] buffers blocks that
-//! arrive out of order.
+//! [`bodies`] fetches transactions. [`catch_up`] shares missing blocks out among peers, each a [`source`] with a
+//! [`window`] of requests in flight, and [`early`] buffers those that arrive out of order.
 
 mod bodies;
 mod catch_up;
 mod early;
+mod source;
+mod window;
 
 pub(super) use bodies::GOSSIP_GRACE_MS;
+pub use window::{Ticket, Window};
 
 use super::api::{Destination, Effect, Time};
 use super::context::StepContext;
@@ -83,13 +86,13 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    /// Removes an answered or failed request and returns its purpose.
-    pub fn take(&mut self, id: RequestId) -> Option<Purpose> {
-        let (purpose, _) = self.pending.remove(&id)?;
+    /// Removes an answered or failed request. Returns its purpose, and the time of its start or last progress.
+    pub fn take(&mut self, id: RequestId) -> Option<(Purpose, Time)> {
+        let (purpose, at) = self.pending.remove(&id)?;
         if purpose == Purpose::Certificates {
             self.votes_asked_at = None;
         }
-        Some(purpose)
+        Some((purpose, at))
     }
 
     /// Returns the id of the next request. Ids rise.

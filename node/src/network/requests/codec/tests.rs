@@ -46,12 +46,22 @@ async fn a_request_begins_with_its_kind_and_an_unknown_one_is_refused() {
 async fn incomplete_requests_are_bounded_for_each_connection_n_14() {
     let behaviour = BytesCodec::default();
     let (full, other) = (behaviour.clone(), behaviour.clone());
-    let _arriving = full.arriving.as_ref().unwrap().try_acquire(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
+    let _arriving = full.arriving.as_ref().unwrap().requests.try_acquire(ARRIVING_REQUESTS_BYTES_MAX, usize::MAX);
     let ask = async |connection: &BytesCodec| {
         connection.clone().read_request(&NAME, &mut Cursor::new(b"\0\x01\0\0\0a")).await
     };
     assert_eq!(ask(&full).await.unwrap_err().kind(), io::ErrorKind::QuotaExceeded);
     assert!(ask(&other).await.is_ok());
+}
+
+#[tokio::test]
+async fn incomplete_answers_are_bounded_for_each_connection_n_14() {
+    let connection = BytesCodec::default().clone();
+    let read = async || connection.clone().read_response(&NAME, &mut Cursor::new(b"\x01\0\0\0a")).await;
+    let arriving = connection.arriving.as_ref().unwrap().answers.try_acquire(CONNECTION_ANSWERS_BYTES_MAX, usize::MAX);
+    assert_eq!(read().await.unwrap_err().kind(), io::ErrorKind::QuotaExceeded);
+    drop(arriving);
+    assert!(read().await.is_ok());
 }
 
 #[tokio::test]

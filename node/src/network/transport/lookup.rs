@@ -1,0 +1,174 @@
+//! Turns an address with a DNS name into addresses with IP numbers (`SPEC.md` N-18).
+//!
+//! A `/dnsaddr` name lists further addresses in TXT records, which may have names themselves. libp2p's DNS transport
+//! resolves those in turn, so one silent name would hide all others. It also reads the system's configuration only
+//! once. So we use its resolver directly.
+
+use crate::bounds::ADDRESSES_PER_PEER_MAX;
+use crate::failure::root_cause;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use hickory_resolver::net::NetError;
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::RData;
+use hickory_resolver::{TokioResolver, system_conf};
+use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
+use rand::seq::SliceRandom;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+/// Age at which the system's DNS configuration and hosts file are read again.
+const RESOLVER_AGE_MAX: Duration = Duration::from_secs(5);
+/// Timeout of the lookup of one name. A long list comes over TCP, which takes three round trips in all.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of addresses behind a `/dnsaddr` name.
+const LISTED_ADDRESSES_MAX: usize = 32;
+/// Maximum number of names that are looked up for one address. Lists may name each other.
+const LOOKUPS_MAX: usize = 32;
+
+/// The system's resolver, which follows changes of its configuration.
+#[derive(Default)]
+pub(super) struct Dns(Mutex<Option<Resolver>>);
+
+/// The system's DNS configuration at one time. It asks two servers at once.
+#[derive(Clone)]
+struct Resolver {
+    inner: TokioResolver,
+    has_servers: bool,
+    read_at: Instant,
+}
+
+/// Returns the DNS name with which an address begins.
+pub(super) fn name_in(address: &Multiaddr) -> Option<String> {
+    match address.iter().next()? {
+        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) | Protocol::Dnsaddr(name) => {
+            Some(name.into_owned())
+        }
+        _ => None,
+    }
+}
+
+fn is_list(address: &Multiaddr) -> bool {
+    matches!(address.iter().next(), Some(Protocol::Dnsaddr(_)))
+}
+
+/// Returns the addresses that a `/dnsaddr` name lists, or else the address itself.
+pub(in crate::network) async fn listed(address: &Multiaddr) -> Result<Vec<Multiaddr>, String> {
+    if !is_list(address) {
+        return Ok(vec![address.clone()]);
+    }
+    let mut all = Vec::new();
+    Dns::default().resolve(address.clone(), |found| all.push(found)).await?;
+    Ok(all)
+}
+
+impl Dns {
+    /// Passes each IP address behind `address` to `found`, as soon as it is known. Fails if there is none.
+    pub(super) async fn resolve(&self, address: Multiaddr, mut found: impl FnMut(Multiaddr)) -> Result<(), String> {
+        let resolver = self.current().await?;
+        let mut failure = format!("the DNS lookup of {address} failed: its lists name only other lists");
+        let mut lookups = FuturesUnordered::from_iter([resolver.look_up(address)]);
+        let mut names = 1;
+        let mut addresses = 0;
+        while let Some(outcome) = lookups.next().await {
+            for address in outcome.map_err(|reason| failure = reason).unwrap_or_default() {
+                match name_in(&address) {
+                    Some(_) if names < LOOKUPS_MAX => {
+                        names += 1;
+                        lookups.push(resolver.look_up(address));
+                    }
+                    None if addresses < LISTED_ADDRESSES_MAX => {
+                        addresses += 1;
+                        found(address);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        if addresses > 0 { Ok(()) } else { Err(failure) }
+    }
+
+    async fn current(&self) -> Result<Resolver, String> {
+        // The lock lets only one dial at a time use a blocking thread.
+        let mut slot = self.0.lock().await;
+        let current = match slot.take().filter(|resolver| resolver.read_at.elapsed() < RESOLVER_AGE_MAX) {
+            Some(current) => current,
+            None => tokio::task::spawn_blocking(Resolver::read).await.map_err(|error| error.to_string())??,
+        };
+        Ok(slot.insert(current).clone())
+    }
+}
+
+impl Resolver {
+    /// Reads the configuration, which blocks. Without one, only the hosts file is used.
+    fn read() -> Result<Self, String> {
+        let system = system_conf::read_system_conf()
+            .inspect_err(|error| tracing::debug!(%error, "the system has no usable DNS configuration"));
+        let has_servers = system.is_ok();
+        let (config, options) = system.unwrap_or_default();
+        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).with_options(options);
+        let inner = builder.build().map_err(|error| format!("DNS cannot be set up: {error}"))?;
+        Ok(Self { inner, has_servers, read_at: Instant::now() })
+    }
+
+    /// Returns the addresses that the name in `address` stands for, or the reason why there are none.
+    async fn look_up(&self, address: Multiaddr) -> Result<Vec<Multiaddr>, String> {
+        let name = name_in(&address).unwrap_or_default();
+        let reason = match timeout(LOOKUP_TIMEOUT, self.query(&name, &address)).await {
+            Ok(Ok(found)) if !found.is_empty() => return Ok(found),
+            _ if !self.has_servers => "the system names no DNS server; check /etc/resolv.conf".to_owned(),
+            Err(_) | Ok(Err(NetError::Timeout)) => {
+                "no server answers for this name; if other names fail too, check /etc/resolv.conf".to_owned()
+            }
+            Ok(Err(error)) if !error.is_no_records_found() => root_cause(&error),
+            _ if is_list(&address) => {
+                "it has no matching _dnsaddr TXT record; check the name and the peer id".to_owned()
+            }
+            _ => "the name is unknown, or has no address of this IP version; check its spelling".to_owned(),
+        };
+        // The owner of a list chooses the names in it.
+        Err(format!("the DNS lookup of {} failed: {}", name.escape_debug(), reason.replace(char::is_control, " ")))
+    }
+
+    async fn query(&self, name: &str, address: &Multiaddr) -> Result<Vec<Multiaddr>, NetError> {
+        let records = match address.iter().next() {
+            Some(Protocol::Dnsaddr(_)) => self.inner.txt_lookup(format!("_dnsaddr.{name}")).await?,
+            Some(Protocol::Dns4(_)) => self.inner.ipv4_lookup(name).await?,
+            Some(Protocol::Dns6(_)) => self.inner.ipv6_lookup(name).await?,
+            _ => self.inner.lookup_ip(name).await?.into(),
+        };
+        let mut found: Vec<_> = records.answers().iter().filter_map(|record| expand(address, &record.data)).collect();
+        // This spreads nodes over the listed peers, and each try begins with others.
+        found.shuffle(&mut rand::rng());
+        found.truncate(if is_list(address) { LISTED_ADDRESSES_MAX } else { ADDRESSES_PER_PEER_MAX });
+        Ok(found)
+    }
+}
+
+/// Returns the address that a record makes of `address`. A listed one must end like it, as with the same peer id.
+fn expand(address: &Multiaddr, record: &RData) -> Option<Multiaddr> {
+    if let Some(ip) = record.ip_addr() {
+        return address.replace(0, |_| Some(ip.into()));
+    }
+    let RData::TXT(text) = record else { return None };
+    let listed: Multiaddr = str::from_utf8(&text.txt_data.concat()).ok()?.strip_prefix("dnsaddr=")?.parse().ok()?;
+    listed.ends_with(&address.iter().skip(1).collect()).then_some(listed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // The resolver answers for `localhost.` itself, so this asks no server.
+    #[tokio::test]
+    async fn an_old_dns_configuration_is_read_again() {
+        let read_at = Instant::now() - RESOLVER_AGE_MAX;
+        let dns = Dns(Mutex::new(Some(Resolver { read_at, ..Resolver::read().unwrap() })));
+        let mut found = Vec::new();
+        dns.resolve("/dns4/localhost./tcp/1".parse().unwrap(), |address| found.push(address)).await.unwrap();
+        assert_eq!(found, ["/ip4/127.0.0.1/tcp/1".parse::<Multiaddr>().unwrap()]);
+        assert!(dns.0.lock().await.as_ref().unwrap().read_at > read_at);
+    }
+}
