@@ -130,9 +130,9 @@ pub const VALIDATOR_ANSWERS_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum size of a non-validator's unread responses, excluding blocks, in bytes. One response
 /// always fits. Beyond this, its requests are refused.
 pub const STRANGER_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Several
-/// answers must overlap to fill a long line, since each stream starts slowly.
-pub(crate) const DOWNLOAD_UNREAD_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Three
+/// full blocks must overlap to fill a long line, since each stream starts slowly.
+pub(crate) const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Time after which such a request is refused, in milliseconds. Its answer must begin before the peer gives up.
 pub(crate) const DOWNLOAD_WAIT_MS_MAX: u64 = REQUEST_TIMEOUT_MS / 2;
 /// Minimum interval between overlapping requests for pieces, in milliseconds. It keeps to the quota (N-16), and lets

@@ -16,7 +16,7 @@ use backlog::Backlog;
 use codec::BytesCodec;
 use libp2p::PeerId;
 use libp2p::request_response::{self, Message, ProtocolSupport, ResponseChannel};
-use pending::{Answer, Asked, Inbound, Outbound, Question, failure};
+use pending::{Answer, Asked, Inbound, Outbound, Question, Sent, failure};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -91,11 +91,12 @@ impl Requests {
         if manager.is_refused(&peer) || body.len() > REQUEST_BYTES_MAX {
             return Err(RequestFailure::Refused);
         }
-        if !self.outbound.has_capacity(&peer) {
+        let sent = Sent::new(id, peer, kind, &body);
+        if !self.outbound.has_capacity(&peer) || self.outbound.repeats(&sent) {
             return Err(RequestFailure::Busy);
         }
         let question = Question { kind, body, own: Some((id, self.transfer(peer))) };
-        self.outbound.sent(protocol.send_request(&peer, question), id, peer, kind);
+        self.outbound.sent(protocol.send_request(&peer, question), sent);
         Ok(())
     }
 
@@ -146,12 +147,12 @@ impl Requests {
                 self.admit(manager, peer, request, channel)
             }
             Exchange::Message { message: Message::Response { request_id, response }, .. } => {
-                let (id, peer, kind) = self.outbound.done(request_id)?;
+                let Sent { id, peer, kind, .. } = self.outbound.done(request_id)?;
                 self.note_answer(peer, kind, &response.body);
                 Some(Event::Response { id, peer, body: response.body })
             }
             Exchange::OutboundFailure { request_id, error, .. } => {
-                let (id, ..) = self.outbound.done(request_id)?;
+                let Sent { id, .. } = self.outbound.done(request_id)?;
                 Some(Event::RequestFailed { id, failure: failure(&error) })
             }
             // The answer's reservations are free again. Periodic maintenance drops a request that got none.

@@ -7,12 +7,35 @@ use libp2p::PeerId;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
 use std::collections::HashMap;
 use std::io;
+use std::ops::Range;
 use std::time::Instant;
+use timecoin_protocol::codec::decode;
+use timecoin_protocol::wire::BlocksRequest;
+
+/// A request of this node.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) id: OutboundId,
+    pub(super) peer: PeerId,
+    pub(super) kind: RequestKind,
+    /// Heights of the requested blocks; empty for other kinds.
+    heights: Range<u64>,
+}
+
+impl Sent {
+    pub(super) fn new(id: OutboundId, peer: PeerId, kind: RequestKind, body: &[u8]) -> Self {
+        let heights = match (kind == RequestKind::Blocks).then(|| decode(body, body.len())) {
+            Some(Ok(BlocksRequest { from, count })) => from.0..from.0.saturating_add(count.into()),
+            _ => 0..0,
+        };
+        Self { id, peer, kind, heights }
+    }
+}
 
 /// Outgoing requests awaiting a response.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
-    waiting: HashMap<OutboundRequestId, (OutboundId, PeerId, RequestKind)>,
+    waiting: HashMap<OutboundRequestId, Sent>,
     per_peer: HashMap<PeerId, usize>,
 }
 
@@ -25,26 +48,32 @@ impl Outbound {
 
     /// Returns whether a request of this kind is in flight.
     pub(super) fn awaits(&self, kind: RequestKind) -> bool {
-        self.waiting.values().any(|(.., other)| *other == kind)
+        self.waiting.values().any(|sent| sent.kind == kind)
+    }
+
+    /// Returns whether the peer is already asked for the first block of a request. A copy would only slow that down.
+    pub(super) fn repeats(&self, new: &Sent) -> bool {
+        let covers = |old: &Sent| old.peer == new.peer && old.heights.contains(&new.heights.start);
+        !new.heights.is_empty() && self.waiting.values().any(covers)
     }
 
     /// Notes a request that was sent.
-    pub(super) fn sent(&mut self, request: OutboundRequestId, id: OutboundId, peer: PeerId, kind: RequestKind) {
-        self.waiting.insert(request, (id, peer, kind));
-        let count = self.per_peer.entry(peer).or_insert(0);
+    pub(super) fn sent(&mut self, request: OutboundRequestId, sent: Sent) {
+        let count = self.per_peer.entry(sent.peer).or_insert(0);
         *count = count.saturating_add(1);
+        self.waiting.insert(request, sent);
     }
 
-    /// Removes a finished request and returns its id, peer and kind.
-    pub(super) fn done(&mut self, request: OutboundRequestId) -> Option<(OutboundId, PeerId, RequestKind)> {
-        let (id, peer, kind) = self.waiting.remove(&request)?;
-        if let Some(count) = self.per_peer.get_mut(&peer) {
+    /// Removes a finished request and returns it.
+    pub(super) fn done(&mut self, request: OutboundRequestId) -> Option<Sent> {
+        let sent = self.waiting.remove(&request)?;
+        if let Some(count) = self.per_peer.get_mut(&sent.peer) {
             *count = count.saturating_sub(1);
             if *count == 0 {
-                self.per_peer.remove(&peer);
+                self.per_peer.remove(&sent.peer);
             }
         }
-        Some((id, peer, kind))
+        Some(sent)
     }
 }
 

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use timecoin_node::bounds::{REQUESTS_PER_PEER_MAX, STRANGER_TXIDS_PER_SECOND_MAX};
 use timecoin_node::network::{Command, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::validator::Height;
+use timecoin_protocol::wire::BlocksRequest;
 
 async fn ask(node: &Node, id: u64, peer: &Node, kind: RequestKind, body: Vec<u8>) {
     node.tell(Command::Request { id: OutboundId(id), peer: peer.network.peer_id, kind, body }).await;
@@ -77,7 +80,7 @@ async fn the_largest_bodies_pass_and_larger_ones_are_refused_on_a_connection_tha
 async fn requests_for_blocks_that_arrive_together_are_all_served_n_16() {
     let (mut one, mut two) = pair(TCP).await;
     // A refusal, a short answer and one that must be read first each release the next request.
-    let sizes = [None, Some(1), Some(3 << 20), Some(2)];
+    let sizes = [None, Some(1), Some(8 << 20), Some(2)];
     for id in 0..4 {
         ask(&one, id.into(), &two, RequestKind::Blocks, vec![id]).await;
     }
@@ -86,6 +89,20 @@ async fn requests_for_blocks_that_arrive_together_are_all_served_n_16() {
         two.tell(size.map_or(Command::Refuse(id), |size| Command::Respond(id, vec![0; size]))).await;
         assert_eq!(outcome(&mut one, body[0].into()).await.ok().map(|body| body.len()), size);
     }
+}
+
+#[tokio::test]
+async fn a_peer_is_not_asked_again_for_a_block_that_it_may_be_sending_n_22() {
+    let (mut one, mut two) = pair(TCP).await;
+    let blocks = |from| encode(&BlocksRequest { from: Height(from), count: 8 });
+    for from in [1, 8] {
+        ask(&one, from, &two, RequestKind::Blocks, blocks(from)).await;
+    }
+    assert_eq!(outcome(&mut one, 8).await, Err(RequestFailure::Busy));
+    let (id, ..) = asked(&mut two).await;
+    two.tell(Command::Respond(id, Vec::new())).await;
+    assert_eq!(outcome(&mut one, 1).await, Ok(Vec::new()));
+    echo(&mut one, &mut two, RequestKind::Blocks, blocks(8)).await;
 }
 
 #[tokio::test]

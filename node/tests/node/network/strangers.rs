@@ -161,7 +161,7 @@ async fn a_peer_that_does_not_read_its_answers_gets_no_more_of_them_n_16() {
     }
     let (mut answered, dropped) = ([0, 0], node.network.counters.requests_dropped.clone());
     let answer_all = async {
-        while dropped.get() < 49 + 49 || answered[0] + answered[1] < 2 {
+        while dropped.get() < 47 + 49 || answered[0] + answered[1] < 4 {
             let next = node.expect("request", |event| match event {
                 Event::Request { id, kind, .. } => Some((*id, *kind)),
                 _ => None,
@@ -176,7 +176,7 @@ async fn a_peer_that_does_not_read_its_answers_gets_no_more_of_them_n_16() {
         () = async { loop { swarm.select_next_some().await; } } => {}
         () = tokio::time::sleep(WAIT_TIMEOUT) => panic!("{answered:?} requests arrived, {} were refused", dropped.get()),
     }
-    assert_eq!(answered, [1, 1], "the next request of either kind waits until the answer to the last one is read");
+    assert_eq!(answered, [3, 1], "requests wait behind 8 MiB of unread blocks, or behind one answer with certificates");
 }
 
 #[derive(NetworkBehaviour)]

@@ -21,11 +21,11 @@ use alloc::vec::Vec;
 const HINT_GRACE_MS: u64 = 250;
 /// Timeout of a block request that makes no progress, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u64 = 10_000;
-/// Timeout of a request for the next blocks if another peer could serve them, in milliseconds. The peer's distance
-/// is added.
+/// Timeout of a request for the next blocks if another peer could serve them, in milliseconds. Four round trips
+/// are added, which the window allows an answer.
 const NEXT_BLOCKS_TIMEOUT_MS: u64 = 2_000;
 /// Time to wait for the next block before asking any peer, regardless of its claimed height, in
-/// milliseconds. The distance of the nearest peer that claims it is added.
+/// milliseconds. Two round trips to the nearest peer that claims it are added.
 const AWAITED_MS: u64 = 2_500;
 /// Delay before asking yet another peer for an overdue block, in milliseconds. Doubles each time,
 /// since the link may just be slow.
@@ -130,7 +130,7 @@ impl CatchUp {
         let copies: Vec<(RequestId, Height)> = self.copies(next).collect();
         for source in self.sources.values_mut() {
             let is_another_free = free > usize::from(source.is_free(next, now));
-            let timeout_ms = NEXT_BLOCKS_TIMEOUT_MS + source.window.distance_ms();
+            let timeout_ms = NEXT_BLOCKS_TIMEOUT_MS + 4 * source.window.round_trip_ms();
             let gives_way = |asked: &Asked| {
                 // Our own line may be the slow one, and more copies would only share it. So an arriving
                 // answer gives way only once another peer was faster, and to one other request.
@@ -148,7 +148,7 @@ impl CatchUp {
         self.sources.retain(|_, source| source.claimed >= next || !source.asked.is_empty() || source.rests_until > now);
         self.early.retain(|given| given.heard_at.plus_ms(EARLY_MS_MAX) > now);
         let claimants = self.sources.values().filter(|source| source.claimed >= next);
-        let nearest_ms = claimants.clone().map(|source| source.window.distance_ms()).min();
+        let nearest_ms = claimants.clone().map(|source| 2 * source.window.round_trip_ms()).min();
         let new = |distance_ms| Awaited {
             height: next,
             at: now.plus_ms(AWAITED_MS + distance_ms),

@@ -22,8 +22,10 @@ const ROUND_TRIP_US_MAX: u64 = 2_000_000;
 const PROMPT_BYTES: u64 = 192 * 1024;
 /// Largest factor by which the window grows in a round trip. A slow line may pass a short burst quickly.
 const GROWTH_MAX: u64 = 4;
-/// Smallest window after a timely answer, in bytes: about that of a new TCP connection.
-const TIMELY_BYTES_MIN: u64 = 16 * 1024;
+/// Smallest window, in bytes: about that of a new TCP connection.
+const BYTES_MIN: u64 = 16 * 1024;
+/// Size to which the window also grows with slightly late answers, in bytes. On a very lossy path, all are late.
+const LOSSY_BYTES: u64 = 64 * 1024;
 /// Largest window, in bytes. It fills 50 Mbit/s at a round trip of a second.
 const BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Number of answers that make up for a refusal. Releases up to 0.4.0 refuse requests that overlap (N-16).
@@ -78,9 +80,9 @@ impl Window {
         self.round_trip_us = Some(self.round_trip_us.unwrap_or(ROUND_TRIP_US_MAX).min(took_us));
     }
 
-    /// Returns the time that an answer may take for the distance alone, in milliseconds.
-    pub(super) fn distance_ms(&self) -> u64 {
-        2 * self.round_trip_us.unwrap_or_default() / 1_000
+    /// Returns the shortest round trip in milliseconds, or 0 while it is unknown.
+    pub(super) fn round_trip_ms(&self) -> u64 {
+        self.round_trip_us.unwrap_or_default() / 1_000
     }
 
     /// Returns the bytes per second that the window stands for.
@@ -99,17 +101,19 @@ impl Window {
 
     /// Returns whether another request may start.
     #[must_use]
-    pub const fn has_room(&self) -> bool {
-        // The margin lets items that are as large as the window overlap, so that the line does not idle between them.
-        let fits = self.items * self.item_bytes < self.bytes + self.item_bytes / 2;
+    pub fn has_room(&self) -> bool {
+        // Items as large as the window must overlap too: the line idles while one is checked and the next gains speed.
+        let margin = if self.bytes > PROMPT_BYTES { (2 * self.item_bytes).min(3 * self.bytes) } else { 0 };
+        let fits = self.items * self.item_bytes < BYTES_MAX.min(self.bytes + margin);
         self.requests == 0 || (self.requests < self.requests_allowed() && fits)
     }
 
     /// Returns the number of items for the next request, or `None` while their size is unknown.
     #[must_use]
     pub fn request_items(&self) -> Option<u64> {
-        let bytes = (self.bytes / 2).min(PROMPT_BYTES).max(self.bytes / self.requests_allowed());
-        Some(bytes.checked_div(self.item_bytes)?.max(1))
+        // A small window goes into one request. Answers that share a slow line could all miss their least rate (N-14).
+        let bytes = self.bytes.min(PROMPT_BYTES).max(self.bytes / self.requests_allowed());
+        (self.item_bytes > 0).then(|| bytes.div_ceil(self.item_bytes))
     }
 
     /// Notes the start of a request.
@@ -133,9 +137,12 @@ impl Window {
         let arrived = self.delivered - ticket.delivered;
         let took_us = now.micros_since(ticket.at).max(1);
         let target_us = self.target_us(bytes);
-        let fitting = (arrived.saturating_mul(target_us) / took_us).min(arrived * GROWTH_MAX).min(BYTES_MAX);
-        // A timely answer shows no limit of the line: we may have asked for little.
-        self.bytes = if took_us <= target_us { self.bytes.max(fitting).max(TIMELY_BYTES_MIN) } else { fitting };
+        let within = |time_us: u64| (arrived.saturating_mul(time_us) / took_us).min(arrived * GROWTH_MAX);
+        // Lost packets delay an answer by whole round trips on an empty line, so a slightly late one shrinks nothing.
+        let tolerated_us = target_us + 2 * self.round_trip_us.unwrap_or_default();
+        let grown = within(target_us).max(within(tolerated_us).min(LOSSY_BYTES));
+        let fitting = if took_us <= tolerated_us { self.bytes.max(grown) } else { within(tolerated_us) };
+        self.bytes = fitting.clamp(BYTES_MIN, BYTES_MAX);
     }
 
     /// Notes a request without an answer. Returns whether other requests overlapped it, which excuses the peer.
@@ -180,12 +187,26 @@ mod tests {
     #[test]
     fn a_line_of_any_length_is_filled_and_no_answer_waits_until_its_timeout_n_45() {
         for round_trip_ms in [1, 50, 600, 1_500] {
-            for (bytes_per_ms, item_bytes) in [(8, 1_000), (1_250, 1_000), (1_250, 100_000), (1_250, 2_000_000)] {
+            for (bytes_per_ms, item_bytes) in [(125, 1_000), (1_250, 1_000), (1_250, 100_000), (1_250, 2_000_000)] {
                 let (percent, longest_ms) = download(bytes_per_ms, round_trip_ms, item_bytes);
                 let case = (round_trip_ms, bytes_per_ms, item_bytes);
                 assert!(percent >= 90 && longest_ms < 10_000, "{case:?}: {percent} %, {longest_ms} ms");
             }
         }
+    }
+
+    /// Regression test: a dozen answers shared 256 kbit/s, and all of them timed out.
+    #[test]
+    fn a_slow_line_carries_one_answer_at_a_time_and_is_still_mostly_busy_n_45() {
+        for item_bytes in [500, 20_000, 400_000] {
+            let mut window = Window::new(16);
+            let first = window.begin(8, Time(0));
+            let now = Time(0).plus_ms(8 * item_bytes / 32);
+            window.note_answer(first, 8, 8 * item_bytes, now);
+            window.begin(window.request_items().unwrap(), now);
+            assert!(!window.has_room(), "{window:?}");
+        }
+        assert!(download(8, 1_500, 1_000).0 >= 60);
     }
 
     #[test]
