@@ -40,7 +40,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        check: [advisories, platforms, bare, install, arm64, image, helm, fire-drill, panels, slow-link, cost, upgrade, seeds, endurance, interruptions, fuzzing, mutations]
+        check: [advisories, platforms, bare, install, arm64, image, helm, fire-drill, panels, slow-link, far, gaps, cost, upgrade, seeds, endurance, interruptions, fuzzing, mutations]
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:

@@ -16,8 +16,6 @@ from netlab.lab import Lab
 from netlab.scenarios import catalogue
 from netlab.shell import WORK, run
 
-SCENARIO_SECONDS_MAX = 170
-
 
 def main(job: Job) -> Result:
     try:
@@ -35,11 +33,12 @@ def _play(job: Job) -> Result:
     _isolate_environment()
     signal.signal(signal.SIGALRM, _abort)
     signal.signal(signal.SIGTERM, _abort)
-    signal.alarm(SCENARIO_SECONDS_MAX)
+    scenario = catalogue()[job.scenario]
+    signal.alarm(scenario.seconds_max)
     threading.Thread(target=_end_with_runner, daemon=True).start()
     try:
         old_bin_dir = Path(job.old_bin_dir) if job.old_bin_dir else None
-        verdict = catalogue()[job.scenario].play(Lab(Path(job.bin_dir), old_bin_dir, job.log_level))
+        verdict = scenario.play(Lab(Path(job.bin_dir), old_bin_dir, job.log_level))
     finally:
         signal.alarm(0)
         if job.logs_dir:
@@ -60,7 +59,7 @@ def _isolate_environment() -> None:
 
 
 def _abort(number: int, _frame: FrameType | None) -> None:
-    raise LabError(f"not done after {SCENARIO_SECONDS_MAX} s" if number == signal.SIGALRM else "stopped")
+    raise LabError("not done within its time limit" if number == signal.SIGALRM else "stopped")
 
 
 def _end_with_runner() -> None:

@@ -63,7 +63,17 @@ class Internet:
         nft("flush chain inet lab faults")
 
     def delay(self, one_way_ms: int) -> None:
-        """Sends all IPv4 traffic between sites once through a delaying wire."""
+        """Sends all IPv4 traffic between sites once through a delaying wire. A later call changes the delay."""
+        if self._wire:
+            self._wire.kill()
+            self._wire.wait()
+        else:
+            self._route_through_wire()
+        # Kept, because wirefilter ends when its input closes.
+        self._wire = spawn("wire", "wirefilter", "-v", f"{WORK}/wire:tap://wire-out", "-d", one_way_ms)
+        need(wait(lambda: "state UP" in run("ip", "link", "show", "wire-out"), 10), "wirefilter")
+
+    def _route_through_wire(self) -> None:
         ip(
             "tuntap add wire-in mode tap",
             "tuntap add wire-out mode tap",
@@ -74,8 +84,6 @@ class Internet:
         )
         spawn("wire", "vde_switch", "--hub", "--nostdin", "--tap", "wire-in", "--sock", WORK / "wire")
         need(wait((WORK / "wire/ctl").exists, 10), "vde_switch")
-        # Kept, because wirefilter ends when its input closes.
-        self._wire = spawn("wire", "wirefilter", "-v", f"{WORK}/wire:tap://wire-out", "-d", one_way_ms)
         ip(
             "neigh add 198.18.0.2 lladdr 02:00:00:00:00:02 dev wire-in",
             "route add default via 198.18.0.2 table 100",

@@ -92,9 +92,11 @@ class Lab:
         timed = (old_nodes[0].bin_dir if old_nodes else self.bin_dir) / "timed"
         accounts = self.accounts()
         declarations = [node.declare(timed, accounts[-1]) for node in validators]
-        rules = ["--epoch-blocks", epoch_blocks, "--block-time", block_ms]
+        rules = ["--epoch-blocks", epoch_blocks, "--block-time", 1000]
         funds = [f"--fund={account}=1000000" for account in accounts]
         run(timed, "genesis", "build", "--output", GENESIS, *rules, *funds, *declarations)
+        # The flag refuses the short times with which a scenario makes a long chain.
+        GENESIS.write_text(GENESIS.read_text().replace("block_interval_ms = 1000", f"block_interval_ms = {block_ms}"))
 
     def try_launch(
         self,

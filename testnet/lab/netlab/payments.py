@@ -21,6 +21,8 @@ class Paid:
     p50_ms: float
     """Median time from sending to finality."""
     text: str
+    settling_p50_ms: float = math.inf
+    """Median time until a double spend is settled."""
 
 
 def pay(lab: Lab, nodes: Sequence[Node], *, rate: int = 10, seconds: int = 15, double_spends: float = 0.0) -> Paid:
@@ -43,7 +45,8 @@ def pay(lab: Lab, nodes: Sequence[Node], *, rate: int = 10, seconds: int = 15, d
         settling = f"p50 {pairs['settling']['p50_ms']:.0f} ms, max {pairs['settling']['max_ms']:.0f} ms"
         text += f", {pairs['settled']} of {pairs['pairs']} double spends settled ({settling})"
     lab.say(text, *report["violations"][:3])
-    return Paid(good=not report["violations"], p50_ms=times["p50_ms"], text=text)
+    settling_p50_ms = pairs["settling"]["p50_ms"] if pairs["pairs"] else math.inf
+    return Paid(not report["violations"], times["p50_ms"], text, settling_p50_ms)
 
 
 def send(lab: Lab, node: Node, seconds: float = 45) -> float | None:

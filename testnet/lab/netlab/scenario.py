@@ -20,6 +20,7 @@ class Scenario:
 
     play: Callable[[Lab], Verdict]
     needs_old: bool
+    seconds_max: int = 170
 
     @property
     def name(self) -> str:
@@ -39,3 +40,8 @@ def scenario(play: Callable[[Lab], Verdict]) -> Scenario:
 def scenario_with_old(play: Callable[[Lab], Verdict]) -> Scenario:
     """Declares a scenario that has nodes of an older release."""
     return Scenario(play, needs_old=True)
+
+
+def benchmark(play: Callable[[Lab], Verdict]) -> Scenario:
+    """Declares a scenario that takes a series of measurements, beside an older release."""
+    return Scenario(play, needs_old=True, seconds_max=600)

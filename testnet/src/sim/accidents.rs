@@ -34,6 +34,8 @@ pub struct Accidents {
     /// Number of times that several validators go down, and their operators prune, back up or run them without
     /// the key. Together with `lost_data`, some also lose their data directory or restore a backup.
     pub upkeep_jobs: u32,
+    /// Whether a separate network of two nodes checks catching up over a long line.
+    pub(super) far_newcomer: bool,
 }
 
 impl Accidents {
@@ -57,6 +59,7 @@ impl Accidents {
             strangers: strangers::draw(seed),
             rules_max: None,
             upkeep_jobs: 2 * count(208, 3),
+            far_newcomer: count(211, 10) > 0,
         }
     }
 

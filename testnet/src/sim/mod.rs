@@ -9,7 +9,8 @@
 //! The parts are [`Scenario`] and [`Accidents`] (parameters), `world` (the event queue), `node`, `disk`, `network`,
 //! `byzantine`, `workload` (payments), `workbench` (the operator's commands), [`strangers`], `checks` (invariants), [`Report`], `trace` and
 //! [`seeds`] (parallel runs). [`life`] runs the same nodes for a thousand epochs. [`regions`] has
-//! measured network delays. [`scale`] is a separate simulation of hundreds of validators.
+//! measured network delays. [`scale`] is a separate simulation of hundreds of validators, and `far` of one
+//! newcomer behind a long line.
 //!
 //! Under rule set 3 a run can leave the protocol's assumption, that less than a third of each set
 //! is faulty. That is no [`Violation`]; [`run_with_sets`] reports it.
@@ -20,6 +21,7 @@ mod chance;
 mod checks;
 #[expect(clippy::indexing_slicing, reason = "its positions are checked or its own")]
 mod disk;
+mod far;
 mod figures;
 pub mod life;
 mod network;
@@ -76,5 +78,8 @@ pub fn run_with_sets(
     accidents: &Accidents,
     print: Option<Print>,
 ) -> Result<(Report, SetFigures), Violation> {
+    if accidents.far_newcomer {
+        far::run(scenario.seed)?;
+    }
     world::World::new(scenario.clone(), accidents.clone(), print)?.run()
 }
