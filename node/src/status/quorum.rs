@@ -144,7 +144,8 @@ pub(crate) fn duplicate_peer_id(view: &View) -> Option<String> {
     view.peer_id_in_use.load(Ordering::Relaxed).then(|| {
         format!(
             "the peer id {} seems to be in use by another node, which receives this node's votes \
-             and payments; if node.key was copied, delete the copy and restart",
+             and payments; if node.key was copied, delete the copy and restart; if not, round trips to its peers \
+             may take over 2 s, which is too long (SYNC.md)",
             view.peer_id
         )
     })

@@ -290,7 +290,7 @@ impl Download {
             }
             if reported.elapsed() >= REPORT_INTERVAL {
                 reported = Instant::now();
-                report(&now, begin.elapsed());
+                tracing::info!(height = %now.height, "{}", progress_text(&now, begin.elapsed(), progress.0.elapsed()));
             }
             let mut peers = self.fetcher.peers();
             peers.retain(|peer| !asked.contains(peer));
@@ -408,19 +408,17 @@ fn pieces_max(genesis: &Genesis) -> u32 {
     SNAPSHOT_PIECES_MAX.saturating_add(u32::try_from(of_genesis).unwrap_or(u32::MAX))
 }
 
-fn report(progress: &Fetching, elapsed: Duration) {
-    let megabytes = progress.bytes / 1_000_000;
-    let fetched = u32::try_from(progress.fetched).unwrap_or(u32::MAX);
-    let missing = u32::try_from(progress.parts.saturating_sub(progress.fetched)).unwrap_or(u32::MAX);
-    let left = elapsed
-        .checked_div(fetched)
-        .map_or_else(String::new, |each| format!(", {} s left", (each * missing).as_secs()));
-    tracing::info!(
-        height = %progress.height,
-        "fetching a snapshot: {} %, {megabytes} MB, {} kB/s{left}",
-        progress.percent(),
-        progress.bytes / 1_000 / elapsed.as_secs().max(1),
-    );
+/// Describes a download whose last part came `pause` ago. A long pause shows that the parts so far are no measure
+/// for the rest: the peers are gone, or one part has the outputs of a large genesis.
+fn progress_text(progress: &Fetching, elapsed: Duration, pause: Duration) -> String {
+    let Fetching { parts, fetched, bytes, .. } = *progress;
+    let text = format!("fetching a snapshot: {fetched} of {parts} parts");
+    if fetched == 0 || pause >= REPORT_INTERVAL / 2 {
+        return format!("{text}, and none in the last {} s", pause.as_secs());
+    }
+    let seconds = elapsed.as_secs().max(1);
+    let left = seconds * parts.saturating_sub(fetched) as u64 / fetched as u64;
+    format!("{text}, {} kB/s, {left} s left", bytes / 1_000 / seconds)
 }
 
 #[cfg(test)]
@@ -439,6 +437,15 @@ mod tests {
             assert_eq!(choose(offers.clone(), regular_height, false), offers.last().copied());
         }
         assert_eq!(choose(vec![20, 15], regular_height, true), Some(15));
+    }
+
+    /// Regression test: it said "0 s left" while its only peer was down.
+    #[test]
+    fn a_download_that_pauses_has_no_time_left() {
+        let progress = Fetching { height: Height(7), parts: 30, fetched: 20, bytes: 500_000 };
+        let text = |pause| progress_text(&progress, Duration::from_secs(10), Duration::from_secs(pause));
+        assert_eq!(text(1), "fetching a snapshot: 20 of 30 parts, 50 kB/s, 5 s left");
+        assert_eq!(text(8), "fetching a snapshot: 20 of 30 parts, and none in the last 8 s");
     }
 
     /// Regression test: the part with the genesis outputs exceeded the size limit, so a new node

@@ -33,6 +33,7 @@ impl Samples {
         let period = sample.at - first.at;
         let rate = |of: fn(&Sample) -> u64| of(&sample).saturating_sub(of(first)) as f64 / period.as_secs_f64();
         Some(Trend {
+            at: sample.at,
             period,
             fetched: rate(|sample| sample.own_height),
             // The peers' height also jumps when other peers connect.

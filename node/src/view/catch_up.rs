@@ -6,7 +6,7 @@
 use super::Counter;
 use arc_swap::ArcSwapOption;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use timecoin_protocol::validator::Height;
 use tokio::sync::Notify;
 
@@ -34,6 +34,8 @@ pub(crate) struct CatchUp {
 /// The race between a node that fetches blocks and the growing chain.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trend {
+    /// End of the measurement.
+    pub(crate) at: Instant,
     /// Duration of the measurement.
     pub(crate) period: Duration,
     /// Blocks per second that this node has applied.

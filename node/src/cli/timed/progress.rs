@@ -96,7 +96,7 @@ mod tests {
     }
 
     fn trend(fetched: f64, grown: f64) -> Trend {
-        Trend { period: Duration::from_secs(10), fetched, grown, waits_for_peers: true }
+        Trend { at: Instant::now(), period: Duration::from_secs(10), fetched, grown, waits_for_peers: true }
     }
 
     #[test]

@@ -73,7 +73,7 @@ pub enum SnapshotError {
     #[error("the node stops")]
     Stopped,
     /// No peer has the remaining parts.
-    #[error("the peers do not have all parts of the snapshot")]
+    #[error("the peers do not have all parts of the snapshot, or the line takes over a minute for one")]
     Incomplete,
     /// The node has received blocks in the meantime.
     #[error("continuing with block sync")]
