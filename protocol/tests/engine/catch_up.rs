@@ -1,4 +1,4 @@
-//! Tests of catching up from several peers, some of them slow or lying (N-21, N-22, B-3).
+//! Tests of catching up from several peers, some of them slow or lying (N-21, N-22, N-45, B-3).
 
 use crate::engine::support::{EPOCH_BLOCKS, Node, genesis, keys};
 use std::collections::{BTreeMap, BTreeSet};
