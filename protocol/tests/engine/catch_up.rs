@@ -318,6 +318,26 @@ fn an_answer_to_another_question_is_an_offence_n_21() {
     }
 }
 
+/// Regression test: a wrong answer beside other requests caused no backoff.
+#[test]
+fn a_peer_is_backed_off_after_one_wrong_answer_among_several_n_22() {
+    let gives = |blocks: Blocks| {
+        let is_wrong = blocks.iter().any(|block| block.block.header.height == Height(900));
+        Some(blocks[usize::from(is_wrong)..].to_vec())
+    };
+    let mut world = World::new(1_500, vec![Peer { takes_ms: 250, gives }]);
+    while world.penalties.is_empty() {
+        world.turn();
+    }
+    assert!(world.most_on_the_way > 1);
+    let asked = world.asked.len();
+    let end = world.node.now.plus_ms(1_900);
+    while world.node.now < end {
+        assert_eq!(world.asked.len(), asked);
+        world.turn();
+    }
+}
+
 /// The next block never arrives, while later ones arrive one at a time.
 #[test]
 fn blocks_that_wait_for_those_below_them_are_bounded_n_22() {

@@ -299,7 +299,11 @@ impl StepContext<'_> {
     ) {
         if let Some(offence) = self.offence_of(request, &blocks) {
             self.effect(Effect::Penalty(peer, offence));
-            return self.on_no_blocks(id);
+            // Other requests in flight excuse a refusal, but not a wrong answer.
+            if let Some((source, asked)) = self.peers.catch_up.end_request(id) {
+                source.rest(asked.ticket.at, self.now);
+            }
+            return;
         }
         if blocks.is_empty() {
             return self.on_no_blocks(id);
