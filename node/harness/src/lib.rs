@@ -5,7 +5,7 @@
 //! - [`Process`] and [`run`] start programs, and kill them and their children when the test passes or fails.
 //! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports.
 //! - [`http`] and [`socket`] are clients that send exactly the given bytes, and [`html`] follows links.
-//! - [`heavy`] limits the number of tests that need the processor.
+//! - [`heavy`] and [`await_room_for_cluster`] limit the number of tests that need the processor.
 //!
 //! The crate serves only this repository, and its API may change in any commit.
 #![allow(
@@ -33,6 +33,6 @@ pub use port::Port;
 #[cfg(unix)]
 pub use process::let_children_hang_up;
 pub use process::{Process, output};
-pub use processor::{Heavy, heavy};
+pub use processor::{Heavy, await_room_for_cluster, heavy};
 pub use programs::{Ran, build, command, compile_library, run, text};
 pub use wait::{RUNTIME, WAIT_TIMEOUT, block_on, poll, soon, until, within};

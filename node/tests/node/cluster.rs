@@ -4,7 +4,7 @@ use libp2p::Multiaddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_harness::{WAIT_TIMEOUT, within};
+use timecoin_harness::{WAIT_TIMEOUT, await_room_for_cluster, within};
 use timecoin_node::node::{Node, NodeOptions, StartError};
 use timecoin_node::store::{HistoryAt, StoreError, create_history};
 use timecoin_node::view::Outcome;
@@ -72,6 +72,7 @@ impl Cluster {
 
     /// Starts a cluster with the given epoch length and block interval.
     pub async fn start_with_pace(validators: usize, epoch_blocks: u64, block_interval_ms: u64) -> Self {
+        await_room_for_cluster();
         let user = SecretKey::from_seed(&[200; 32]);
         let mut cluster = Self {
             genesis: Arc::new(genesis(validators, &user, epoch_blocks, block_interval_ms)),

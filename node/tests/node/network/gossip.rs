@@ -198,6 +198,7 @@ async fn an_empty_proposal_of_round_0_is_forwarded_only_if_a_peer_misses_a_valid
 
 /// Regression test: strangers could take all places of a relay.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "in the full tier"]
 async fn a_relay_that_is_full_of_strangers_still_serves_a_validator_n_36() {
     let relay = Node::start(config(TCP)).await;
     let relaying = async {
