@@ -3,7 +3,7 @@
 use crate::address::NetworkKind;
 use crate::block::{Commit, Header};
 use crate::bounds::RECEIPT_BYTES_MAX;
-use crate::codec::{Decode, Encode, decode_file, encode, first_bytes};
+use crate::codec::{Decode, Encode, decode_file, encode, encoded_len, first_bytes};
 use crate::finality::{Certificate, CertificateVote};
 use crate::genesis::Genesis;
 use crate::hash::{Domain, GenesisHash, MerklePath, Txid, hash_bytes};
@@ -127,6 +127,20 @@ impl Receipt {
             Link { header, commit, next_validators }
         };
         Self { network, payment, proof, path: path.into_iter().map(link).collect() }
+    }
+
+    /// Returns whether readers accept a receipt of this size (T-7).
+    #[must_use]
+    pub fn fits(&self) -> bool {
+        encoded_len(self) <= RECEIPT_BYTES_MAX
+    }
+
+    /// Puts the description of the network in the place of its hash, unless the receipt would then be too long.
+    pub fn describe(&mut self, genesis: &Genesis) {
+        let before = core::mem::replace(&mut self.network, ReceiptNetwork::Description(genesis.clone()));
+        if !self.fits() {
+            self.network = before;
+        }
     }
 
     /// Checks that the payment is final on the network of `genesis`, as of `now_ms` (T-8).

@@ -18,6 +18,9 @@ use core::str::FromStr;
 
 /// Maximum number of epochs between the withdrawal of a bond and its validator's last vote (E-6).
 const EPOCHS_BEFORE_USE: u64 = 2;
+/// Number of neighbouring headers that the search for a path tries before it calls a height too far. One header says
+/// little, since it may close its epoch, or lack just the old validators' signatures.
+const NEIGHBOURS: u64 = 4;
 
 /// A block that is known to be on the chain (T-2). Its text is `height:hash:time_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -246,6 +249,13 @@ impl TrustedSet {
         }
     }
 
+    /// Returns whether [`follow`](Self::follow) accepts a header at any age, provided that its signatures are valid.
+    /// This serves the search in a trusted chain, and proves nothing.
+    #[must_use]
+    pub fn can_skip_to(&self, signed: &SignedHeader) -> bool {
+        self.signers_of(signed, false).is_ok()
+    }
+
     /// Returns a short path of headers from this set to the last of `count` headers of a trusted
     /// chain. Each header is vouched for by the set before it (T-5). `header_at` looks up headers
     /// by number, starting at 1.
@@ -259,22 +269,42 @@ impl TrustedSet {
     ) -> Result<Vec<SignedHeader>, E> {
         let (mut trusted, mut path, mut passed) = (self.clone(), Vec::new(), 0);
         while passed < count {
-            let mut at = count;
-            let next = loop {
-                let next = header_at(at)?;
-                match trusted.signers_of(&next, false) {
-                    // The next header always works, since it is in the trusted set's epoch.
-                    Ok(_) => break next,
-                    Err(_) if at <= passed.saturating_add(1) => break next,
-                    Err(TrustError::ClosesLaterEpoch) => at = at.saturating_sub(1),
-                    Err(_) => at = passed.midpoint(at),
-                }
-            };
+            let (at, next) = trusted.farthest(passed, count, &mut header_at)?;
             trusted = next.names();
             path.push(next);
             passed = at;
         }
         Ok(path)
+    }
+
+    /// Bisects for the farthest header after number `passed` that this set vouches for. Returns it with its number.
+    fn farthest<E>(
+        &self,
+        passed: u64,
+        count: u64,
+        header_at: &mut impl FnMut(u64) -> Result<SignedHeader, E>,
+    ) -> Result<(u64, SignedHeader), E> {
+        let adjacent = passed.saturating_add(1);
+        let (mut low, mut high) = (adjacent, count);
+        let mut probe = count;
+        let mut best = None;
+        while low < high {
+            let below = probe.saturating_sub(NEIGHBOURS).max(low);
+            for at in (below.saturating_add(1)..=probe).rev() {
+                let signed = header_at(at)?;
+                if self.can_skip_to(&signed) {
+                    best = Some((at, signed));
+                    low = probe;
+                    break;
+                }
+            }
+            if low < probe {
+                high = below;
+            }
+            probe = low.midpoint(high).saturating_add(1);
+        }
+        // The adjacent header always works, since it is in this set's epoch.
+        best.map_or_else(|| Ok((adjacent, header_at(adjacent)?)), Ok)
     }
 
     /// Returns the weight in this set of the validators that signed a commit.

@@ -272,8 +272,8 @@ results! {
         pub header: String,
         /// Its commit.
         pub commit: String,
-        /// The validators of the next height if the block closes an epoch. Otherwise null, as they stay the
-        /// same.
+        /// The validators of the next height if the block closes an epoch, or is part of a path. Otherwise null, as
+        /// they stay the same.
         pub next_validators: Option<String>,
     }
 }

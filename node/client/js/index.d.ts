@@ -141,6 +141,8 @@ export interface Incoming {
   payers: string[];
   height: number | null;
   receipt: string;
+  /** The block that a reader of the receipt must trust, or `null` if genesis is enough. */
+  checkpoint?: string | null;
 }
 
 export interface FollowOptions extends Abortable {

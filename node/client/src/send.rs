@@ -4,6 +4,7 @@
 //! ends the doubt: that of the transaction, or that of another one that spent its coins.
 
 use crate::account::{raised_ceiling, submit_with};
+use crate::chain::NO_SHORT;
 use crate::error::missing;
 use crate::history::{Extent, Query, payers};
 use crate::host::Stopwatch;
@@ -173,9 +174,14 @@ impl Chain {
         was_accepted: &mut bool,
     ) -> Result<Option<FinalityWithReceipt>, RpcFailure> {
         if let Some(wait) = wait {
-            let params =
-                json!([hex::encode(encode(transaction)), wait.as_millis(), raised_ceiling(transaction, max_fee)]);
-            match self.client().ask("sendandwait", params).await {
+            let hex = hex::encode(encode(transaction));
+            let ceiling = raised_ceiling(transaction, max_fee);
+            let mut answer =
+                self.client().ask("sendandwait", json!([hex, wait.as_millis(), ceiling, null, true])).await;
+            if matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == NO_SHORT) {
+                answer = self.client().ask("sendandwait", json!([hex, wait.as_millis(), ceiling])).await;
+            }
+            match answer {
                 // Nodes up to 0.2.0 need two calls.
                 Err(RpcFailure::Refused(rejection)) if rejection.code == METHOD_NOT_FOUND => {}
                 answer => {

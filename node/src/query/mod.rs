@@ -27,7 +27,7 @@ pub(crate) use history::{Entry, Extent, History, history_of, is_used};
 pub(crate) use pool_view::effect;
 pub(crate) use progress::Progress;
 pub(crate) use reader::Reader;
-pub(crate) use receipts::{Issued, receipt, with_receipt};
+pub(crate) use receipts::{Issued, Start, fullest_receipt, receipt, with_receipt, with_short_receipt};
 pub(crate) use rejection::trace_ancestor;
 pub(crate) use status::{current_finality, finality_of, is_terminal, status_name, status_of};
 pub(crate) use text::{duration, memo_text, percent};

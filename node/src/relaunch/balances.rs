@@ -37,7 +37,7 @@ pub(crate) struct Balances {
 pub(crate) struct Allotment {
     /// The bonds, then one coin for each owner in ascending order.
     pub outputs: Vec<Output>,
-    /// Balances that are too small for an output (G-3).
+    /// Balances that are too small for an output (G-3), or below the agreed minimum.
     pub dust: Vec<(Owner, Amount)>,
 }
 
@@ -68,11 +68,11 @@ impl Balances {
         Self { network, totals, bonded, offenders, burned }
     }
 
-    /// Returns the genesis outputs with these bonds, in the given order.
+    /// Returns the genesis outputs with these bonds, in the given order, and with no coin below `minimum`.
     ///
     /// A declaration bears no signature of its payout address. So without an agreed amount, only
     /// money that the owner had bonded for the same key is bonded again.
-    pub(crate) fn allot(&self, bonds: &[Bond]) -> Result<Allotment, RelaunchError> {
+    pub(crate) fn allot(&self, bonds: &[Bond], minimum: Amount) -> Result<Allotment, RelaunchError> {
         let mut totals = self.totals.clone();
         let mut allotment = Allotment::default();
         for &Bond { validator, owner, amount } in bonds {
@@ -90,7 +90,7 @@ impl Balances {
         for (owner, units) in totals {
             match units {
                 0 => {}
-                1..DUST_UNITS => allotment.dust.push((owner, Amount(units))),
+                _ if units < minimum.units().max(DUST_UNITS) => allotment.dust.push((owner, Amount(units))),
                 _ => allotment.outputs.push(Output { amount: Amount(units), lock: Lock::Address(owner) }),
             }
         }

@@ -136,8 +136,11 @@ pub enum RelaunchError {
     /// A `--bond` is repeated, or fits no declaration.
     #[error("--bond: name {0} once, and only if it is the payout address of a declaration")]
     StrayBond(String),
-    /// No node could read the genesis file.
-    #[error("the genesis file for {0} owners would be larger than nodes can read")]
+    /// Nodes, newcomers or wallets could not read the genesis.
+    #[error(
+        "the genesis for {0} owners would be larger than nodes and wallets can read; agree on a --min-balance, which \
+         leaves out small balances and lists them"
+    )]
     TooLarge(usize),
     /// The list of carried payments does not belong to the genesis file.
     #[error("{} is damaged, or not the one that `timed relaunch build` wrote with this genesis file", .0.display())]

@@ -58,6 +58,7 @@ pub struct ChainReader {
     began_with: Height,
     /// The ledger of all calls, if this reader is pinned.
     pinned: Option<Arc<Overlay>>,
+    skips: Arc<headers::Skips>,
 }
 
 impl ChainReader {
@@ -67,7 +68,7 @@ impl ChainReader {
         lock: Option<Arc<DirectoryLock>>,
     ) -> Result<Self, StoreError> {
         let began_with = StoreFile::Ledger.read(|| published.overlay().base().begin())?;
-        Ok(Self { published, blocks, lock, began_with, pinned: None })
+        Ok(Self { published, blocks, lock, began_with, pinned: None, skips: Arc::default() })
     }
 
     /// Returns a reader whose calls all see the ledger that this one sees now (P-9).
@@ -78,6 +79,7 @@ impl ChainReader {
             lock: self.lock.clone(),
             began_with: self.began_with,
             pinned: Some(self.ledger()),
+            skips: Arc::clone(&self.skips),
         }
     }
 
@@ -227,7 +229,7 @@ impl ChainReader {
             let begin = self.first_block();
             // Not the pinned ledger, which lacks the headers of blocks that were pruned since.
             let ledger = self.published.overlay().clone();
-            let path = headers::path_to(height, first, checkpoint, &ledger, |height| self.blocks.block(height));
+            let path = self.skips.path_to(height, first, checkpoint, &ledger, |height| self.blocks.block(height));
             // Retry if blocks were pruned meanwhile; the ledger now has headers in their place.
             if path.is_ok() || self.first_block() == begin {
                 return path;

@@ -91,6 +91,7 @@ use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
+use timecoin_protocol::trust::TrustedSet;
 use timecoin_protocol::validator::Height;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
@@ -108,6 +109,8 @@ pub struct View {
     pub genesis: Arc<Genesis>,
     /// The genesis hash.
     pub genesis_hash: GenesisHash,
+    /// The genesis validators. Deriving them for each receipt would take milliseconds with a large genesis.
+    pub(crate) first_set: TrustedSet,
     /// This node's validator key, if it has one.
     pub validator: Option<PublicKey>,
     /// This node's peer id.
@@ -238,6 +241,7 @@ impl View {
     ) -> Self {
         Self {
             genesis_hash: genesis.hash(),
+            first_set: TrustedSet::of_genesis(&genesis),
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
             current: pinned::Current::new(&chain),
             catch_up: CatchUp::default(),

@@ -10,10 +10,15 @@ fn passes(name: &str) {
     passes_with(&[], name);
 }
 
-/// Installs the package with its README's command, and runs `test/NAME.test.js`, which starts `programs`.
 fn passes_with(programs: &[&str], name: &str) {
+    output_of(programs, name, &[]);
+}
+
+/// Installs the package with its README's command, and runs `test/NAME.test.js`, which starts `programs`. Returns its
+/// lines, or `None` if a program is missing.
+pub fn output_of(programs: &[&str], name: &str, variables: &[(&str, &str)]) -> Option<Vec<String>> {
     if !has_programs(&[&["node", "npm"], programs].concat()) {
-        return;
+        return None;
     }
     let project = tempfile::tempdir().unwrap();
     let readme = std::fs::read_to_string(Path::new(PACKAGE).join("README.md")).unwrap();
@@ -26,7 +31,7 @@ fn passes_with(programs: &[&str], name: &str) {
         install.replace("CLONE/node/client/js", r#""$0""#)
     );
     let mut shell = command("sh");
-    shell.args(["-ec", &script, PACKAGE]).current_dir(&project);
+    shell.args(["-ec", &script, PACKAGE]).current_dir(&project).envs(variables.iter().copied());
     shell.env("npm_config_cache", project.path().join(".npm")).env("npm_config_offline", "true");
     // Node.js would parse these certificates at each of hundreds of starts, which triples their time.
     shell.env_remove("NODE_EXTRA_CA_CERTS");
@@ -36,6 +41,7 @@ fn passes_with(programs: &[&str], name: &str) {
     let lines: Vec<String> = std::iter::from_fn(|| tests.line()).inspect(|line| println!("{line}")).collect();
     let failures = lines.rsplit(|line| line.contains("failing tests:")).next().unwrap().join("\n");
     assert!(tests.wait().success() && lines.iter().any(|line| line.ends_with(" fail 0")), "{failures}");
+    Some(lines)
 }
 
 #[test]

@@ -15,8 +15,8 @@ use timecoin_protocol::receipt::{Receipt, ReceiptNetwork};
 use timecoin_protocol::trust::Checkpoint;
 
 /// Size of the buffer, in bytes: the text of the largest receipt is 1.6 times as long as its bytes,
-/// and a genesis description may come with it.
-const BUFFER_BYTES: usize = 4 * RECEIPT_BYTES_MAX;
+/// and a genesis description of 4 MiB may come with it, in hexadecimal.
+const BUFFER_BYTES: usize = 10 * RECEIPT_BYTES_MAX;
 
 static BUFFER: [AtomicU8; BUFFER_BYTES] = [const { AtomicU8::new(0) }; BUFFER_BYTES];
 

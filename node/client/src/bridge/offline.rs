@@ -95,7 +95,8 @@ pub(super) fn check_receipt(mut arguments: Arguments) -> Result<Value, Failure> 
     let ReceiptNetwork::Description(genesis) = &receipt.network else {
         return Err(Failure::new(
             "invalid-receipt",
-            "the receipt does not describe its network; ask for the whole one",
+            "the receipt does not describe its network; ask for the whole one, or, if the genesis is too large for that, \
+             check it with `time-cli verify --genesis FILE`",
         ));
     };
     let proven = receipt.check(genesis, &checkpoints, now_ms()).map_err(Error::from)?;

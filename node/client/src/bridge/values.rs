@@ -142,5 +142,6 @@ pub(super) fn incoming(payment: Incoming) -> Value {
         ("payers", payment.payers.into()),
         ("height", payment.height.into()),
         ("receipt", payment.receipt.into()),
+        ("checkpoint", payment.checkpoint.into()),
     ])
 }

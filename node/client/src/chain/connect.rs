@@ -153,6 +153,8 @@ impl Chain {
             trust,
             first,
             latest: Mutex::new(latest.clone()),
+            passed: Mutex::default(),
+            issued_path: Mutex::default(),
             before,
             cutoffs: Cutoffs::default(),
         };
@@ -193,8 +195,8 @@ impl Chain {
                 self.remember(&signed).await
             }
             Ok(_) => Err(self.unproven(format!("its chain contradicts the checkpoint {checkpoint}"))),
-            // The node may have pruned this block.
-            Err(Error::Rpc(RpcFailure::Refused(_))) => Ok(()),
+            // The node may have pruned this block. Behind a gateway it may also be one block short, and list none.
+            Err(Error::Rpc(RpcFailure::Refused(_) | RpcFailure::Answer { .. })) => Ok(()),
             Err(error) => Err(error),
         }
     }

@@ -2,11 +2,19 @@
 //!
 //! Trust begins at a genesis hash or a checkpoint and follows the validator set from there (T-5).
 //! A node can withhold a payment, but it cannot invent or change one.
+//!
+//! A proof has two parts, so that its cost does not depend on the network's age. [`receipts`] fetches a *short
+//! receipt*, which ties a payment to one header. [`headers`] shows that this header is on the chain, usually without
+//! a call, because the validators that the wallet already trusts have signed it. Only a receipt for somebody else
+//! needs the whole path from genesis.
 
 mod connect;
+mod headers;
+mod receipts;
 
 pub(crate) use connect::TRUST_FILE;
 pub use connect::Trust;
+pub(crate) use receipts::NO_SHORT;
 
 use crate::account::{Network, network};
 use crate::client::{Answer, View};
@@ -14,23 +22,19 @@ use crate::history::Cutoffs;
 use crate::host::Host;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Address, Client, Error, RpcFailure};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::fmt::Display;
-use std::sync::{Arc, Mutex, PoisonError};
-use timecoin_api as api;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
-use timecoin_protocol::block::Header;
-use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
 use timecoin_protocol::codec::{Decode, Encode, decode_file};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
-use timecoin_protocol::receipt::{Link, Proven, Receipt, ReceiptNetwork};
+use timecoin_protocol::receipt::{Proven, Receipt};
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
-use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustError, TrustedSet};
-use timecoin_protocol::validator::{Epoch, Height};
+use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet};
 
-/// Number of headers that one call asks for.
-const HEADERS_PER_CALL: u64 = 1_000;
+/// Size of the largest record, in bytes. A genesis description is shorter than its file, which nodes limit to this.
+const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Age of its last block, beyond four block intervals, from which a node lags. It allows for clocks
 /// that differ.
 const LAG_MS_MAX: u64 = 120_000;
@@ -44,7 +48,7 @@ pub(crate) type Final = (TransactionBody, Proven);
 /// A receipt that was checked on this machine.
 #[derive(Clone, Debug)]
 pub struct Proof {
-    /// The receipt, with the description of its network.
+    /// The receipt, with the description of its network if that fits.
     pub receipt: Receipt,
     /// The facts that the receipt proves.
     pub proven: Proven,
@@ -61,14 +65,22 @@ pub struct Chain {
     trust: Trust,
     first: TrustedSet,
     latest: Mutex<Option<SignedHeader>>,
+    /// Sets that were proven on the way to other headers. Those of a testnet can vouch for old payments.
+    passed: Mutex<Vec<TrustedSet>>,
+    /// The checked path from genesis of the last receipt that was fetched for others.
+    issued_path: Mutex<Vec<SignedHeader>>,
     /// The network that the trust file remembered before.
     pub(crate) before: Option<GenesisHash>,
     pub(crate) cutoffs: Cutoffs,
 }
 
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Decodes canonical bytes in hexadecimal.
 pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
-    decode_file(&hex::decode(text).ok()?, RECEIPT_BYTES_MAX).ok()
+    decode_file(&hex::decode(text).ok()?, RECORD_BYTES_MAX).ok()
 }
 
 /// Decodes canonical bytes in the answer to `method`.
@@ -91,6 +103,8 @@ impl Chain {
             trust: self.trust.clone(),
             first: self.first.clone(),
             latest: Mutex::new(self.latest()),
+            passed: Mutex::default(),
+            issued_path: Mutex::default(),
             before: self.before,
             cutoffs: self.cutoffs.clone(),
         }
@@ -127,90 +141,17 @@ impl Chain {
         Address::from(address).on(self.network.kind)
     }
 
-    /// Fetches and checks a receipt that can be handed to others. It begins at the block of height
-    /// `checkpoint` if that is given.
-    ///
-    /// # Errors
-    /// The node has no receipt, or [`Error::Unproven`] if its receipt does not prove this payment.
-    pub async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<Proof, Error> {
-        let (receipt, proven) = self.fetch(txid, checkpoint).await?;
-        self.proof_for_others(receipt, proven, checkpoint).await
-    }
-
-    /// Completes a receipt that has passed [`check`](Self::check), so that it can be handed to others.
-    pub(crate) async fn proof_for_others(
+    /// Calls a method for each transaction, in one batch.
+    async fn ask_about(
         &self,
-        mut receipt: Receipt,
-        proven: Proven,
-        checkpoint: Option<u64>,
-    ) -> Result<Proof, Error> {
-        let is_anchored = checkpoint.map_or(self.network.kind == NetworkKind::Mainnet, |height| height > 0);
-        let anchor = receipt.path.get(..1).filter(|_| is_anchored).and_then(|path| self.last_of(path));
-        if let Some(anchor) = &anchor {
-            self.confirm(anchor).await?;
-        }
-        let checkpoint = anchor.map(|anchor| Checkpoint::of_header(&anchor.header));
-        // The payment is proven. Other readers also need the headers before the last one intact.
-        receipt.check(&self.genesis, checkpoint.as_slice(), 0).map_err(|error| self.unproven(error))?;
-        receipt.network = ReceiptNetwork::Description(self.genesis.clone());
-        Ok(Proof { receipt, proven, checkpoint })
-    }
-
-    /// Returns a payment once its finality is proven.
-    pub(crate) async fn prove(&self, txid: Txid) -> Result<Final, Error> {
-        self.fetch(txid, None).await.map(|(receipt, proven)| (receipt.payment, proven))
-    }
-
-    /// Asks for the proofs of several payments at once. Returns them in order.
-    pub(crate) async fn prove_all(&self, txids: &[Txid]) -> Result<Vec<Result<Final, Error>>, Error> {
-        let mut proofs = Vec::new();
-        for (txid, answer) in txids.iter().zip(self.ask_about("getreceipt", txids).await?) {
-            proofs.push(match answer.parse::<api::Receipt>() {
-                Ok(answer) => {
-                    self.check(*txid, &answer.receipt).await.map(|(receipt, proven)| (receipt.payment, proven))
-                }
-                Err(failure) => Err(failure.into()),
-            });
-        }
-        Ok(proofs)
-    }
-
-    /// Calls a method with the parameters `txid, false` for each transaction.
-    async fn ask_about(&self, method: &'static str, txids: &[Txid]) -> Result<Vec<Answer>, RpcFailure> {
+        method: &'static str,
+        txids: &[Txid],
+        params: &(dyn Fn(&Txid) -> Value + Sync),
+    ) -> Result<Vec<Answer>, RpcFailure> {
         if txids.is_empty() {
             return Ok(Vec::new());
         }
-        Ok(self.client.batch(txids.iter().map(|txid| (method, json!([txid, false]))).collect()).await?.1)
-    }
-
-    async fn fetch(&self, txid: Txid, checkpoint: Option<u64>) -> Result<(Receipt, Proven), Error> {
-        let answer: api::Receipt = self.client.ask("getreceipt", json!([txid, false, checkpoint])).await?;
-        self.check(txid, &answer.receipt).await
-    }
-
-    /// Checks the text of a receipt. Usually only its last header has to be verified.
-    pub(crate) async fn check(&self, txid: Txid, text: &str) -> Result<(Receipt, Proven), Error> {
-        let receipt = Receipt::parse(text).map_err(|error| self.unproven(error))?;
-        if receipt.payment.txid() != txid {
-            return Err(self.unproven(format!("the receipt is of another payment than {txid}")));
-        }
-        if receipt.network.hash() != self.network.genesis_hash {
-            return Err(self.unproven("the receipt is of another network"));
-        }
-        let (mut short, mut known) = (receipt.clone(), None);
-        if let Some(last) = self.last_of(&receipt.path) {
-            if !self.vouches_for(&last) && receipt.check(&self.genesis, &self.trust.checkpoints, self.now_ms()).is_err()
-            {
-                self.confirm(&last).await?;
-            }
-            self.remember(&last).await?;
-            known = Some(Checkpoint::of_header(&last.header));
-            short.path =
-                vec![Link { header: last.header, commit: last.commit, next_validators: Some(last.next_validators) }];
-        }
-        let proven =
-            short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.unproven(error))?;
-        Ok((receipt, proven))
+        Ok(self.client.batch(txids.iter().map(|txid| (method, params(txid))).collect()).await?.1)
     }
 
     /// Returns the content of a transaction, which its txid authenticates. It need not be final.
@@ -220,7 +161,7 @@ impl Chain {
 
     /// Asks for the contents of several transactions at once. Returns them in order.
     pub(crate) async fn bodies(&self, txids: &[Txid]) -> Result<Vec<Result<TransactionBody, Error>>, Error> {
-        let answers = self.ask_about("getrawtransaction", txids).await?;
+        let answers = self.ask_about("getrawtransaction", txids, &|txid| json!([txid, false])).await?;
         Ok(txids.iter().zip(answers).map(|(txid, answer)| self.parse_body(*txid, answer.parse()?)).collect())
     }
 
@@ -297,120 +238,5 @@ impl Chain {
     /// Blames the present node, and turns to the next one.
     pub(crate) fn unproven(&self, why: impl Display) -> Error {
         Error::Unproven { url: self.client.distrust(), why: why.to_string() }
-    }
-
-    fn latest(&self) -> Option<SignedHeader> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn trusted(&self) -> TrustedSet {
-        self.latest().map_or_else(|| self.first.clone(), |latest| latest.names())
-    }
-
-    fn follow(&self, trusted: &TrustedSet, signed: &SignedHeader) -> Result<TrustedSet, TrustError> {
-        // Without a time a quorum of the set must have signed. Callers check the set's age.
-        trusted.follow(signed, &self.network.genesis_hash, &self.genesis.params, None)
-    }
-
-    fn last_of(&self, path: &[Link]) -> Option<SignedHeader> {
-        let Link { header, commit, .. } = path.last()?.clone();
-        let named = path.iter().rev().find_map(|link| link.next_validators.as_ref());
-        Some(SignedHeader { header, commit, next_validators: Arc::clone(named.unwrap_or(&self.first.validators)) })
-    }
-
-    /// Returns whether a header is the latest known one, or a quorum of the trusted set signed it.
-    fn vouches_for(&self, signed: &SignedHeader) -> bool {
-        if self.latest().is_some_and(|latest| latest.header == signed.header) {
-            return true;
-        }
-        // The argument for T-5 holds for older headers too: a validator that is still bonded and
-        // honest signed the block, so it names its true validators, and their quorum decided it.
-        let mut trusted = TrustedSet { height: Height(0), time_ms: 0, ..self.trusted() };
-        if signed.header.epoch < trusted.epoch {
-            if signed.header.epoch == Epoch(0) && trusted.validators != self.first.validators {
-                return false;
-            }
-            trusted.epoch = Epoch(0);
-        }
-        self.ensure_current().is_ok() && self.follow(&trusted, signed).is_ok()
-    }
-
-    /// Proves that a header is on the chain, fetching the headers between it and the trusted set.
-    async fn confirm(&self, wanted: &SignedHeader) -> Result<(), Error> {
-        let mut next = wanted.clone();
-        while !self.vouches_for(wanted) {
-            if let Some(latest) = self.latest().filter(|latest| latest.header.height >= wanted.header.height) {
-                return self.confirm_ancestor(&wanted.header, &latest.header).await;
-            }
-            self.ensure_current()?;
-            let trusted = self.trusted();
-            let (low, high) = (trusted.height.0, next.header.height.0);
-            let has_gap = high.saturating_sub(low) > 1;
-            next = match self.follow(&trusted, &next) {
-                Ok(_) => self.remember(&next).await.map(|()| wanted.clone())?,
-                Err(TrustError::ClosesLaterEpoch) if has_gap && next == *wanted => {
-                    self.header(Height(high - 1)).await?
-                }
-                Err(TrustError::ClosesLaterEpoch | TrustError::TooFewTrusted { .. }) if has_gap => {
-                    self.header(Height(low.midpoint(high))).await?
-                }
-                // Another task has followed the chain meanwhile.
-                Err(TrustError::NotNewer) if high <= low && next != *wanted => wanted.clone(),
-                Err(error) => return Err(self.unproven(error)),
-            };
-        }
-        Ok(())
-    }
-
-    /// Proves an old header by the parent hashes that lead down to it from a trusted one (T-6).
-    async fn confirm_ancestor(&self, old: &Header, latest: &Header) -> Result<(), Error> {
-        let (method, broken) = ("getheaders", || self.unproven("its block is not on the trusted chain"));
-        let (mut height, mut hash) = (old.height.0, old.hash());
-        while height < latest.height.0 {
-            let count = HEADERS_PER_CALL.min(latest.height.0 - height);
-            let page: Vec<api::SignedHeader> = self.client.ask(method, json!([height + 1, count])).await?;
-            for entry in Some(page).filter(|page| !page.is_empty()).ok_or_else(broken)? {
-                let header: Header = decoded(method, &entry.header)?;
-                if header.parent != hash {
-                    return Err(broken());
-                }
-                (height, hash) = (height + 1, header.hash());
-            }
-            // Trusted validators may have signed a block on the way, which saves the rest of it.
-            let reached = self.header(Height(height)).await?;
-            if reached.header.hash() == hash && self.vouches_for(&reached) {
-                return Ok(());
-            }
-        }
-        if hash == latest.hash() { Ok(()) } else { Err(broken()) }
-    }
-
-    /// Fetches a header with its commit and validators. Signatures are not checked.
-    async fn header(&self, height: Height) -> Result<SignedHeader, Error> {
-        let [entry]: [api::SignedHeader; 1] = self.client.ask("getheaders", json!([height, 1])).await?;
-        let set: api::Validators = self.client.ask("getvalidators", json!([height.next()])).await?;
-        let signed = SignedHeader {
-            header: decoded("getheaders", &entry.header)?,
-            commit: decoded("getheaders", &entry.commit)?,
-            next_validators: decoded("getvalidators", &set.hex)?,
-        };
-        if signed.header.height == height { Ok(signed) } else { Err(self.unproven("it sent another header")) }
-    }
-
-    /// Trusts the validators that a proven header names, if it is the newest one.
-    async fn remember(&self, signed: &SignedHeader) -> Result<(), Error> {
-        signed.checked_names().map_err(|error| self.unproven(error))?;
-        let before = {
-            let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-            if latest.as_ref().is_some_and(|latest| latest.header.height >= signed.header.height) {
-                return Ok(());
-            }
-            latest.replace(signed.clone())
-        };
-        // Validators change only between epochs, so one write per epoch is enough.
-        if before.is_some_and(|before| before.header.next_epoch() == signed.header.next_epoch()) {
-            return Ok(());
-        }
-        self.save(Some(signed)).await
     }
 }

@@ -19,7 +19,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use timecoin_protocol::address::address_text;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::receipt::{Proven, Receipt, ReceiptNetwork};
+use timecoin_protocol::receipt::{Proven, Receipt, ReceiptError, ReceiptNetwork};
 use timecoin_protocol::transaction::{Lock, Output as Payee};
 use timecoin_protocol::trust::Checkpoint;
 
@@ -45,6 +45,16 @@ impl ReceiptArgs {
         let Proof { mut receipt, proven, checkpoint } =
             source.chain(node, output).await?.receipt(self.txid, self.checkpoint).await?;
         let (genesis, checkpoint) = (receipt.network.hash(), checkpoint.map(|checkpoint| checkpoint.to_string()));
+        let is_described = matches!(receipt.network, ReceiptNetwork::Description(_));
+        if !is_described {
+            output.note("the receipt has no room for the network's description, so its reader needs the genesis file");
+        }
+        if let Some(block) = &checkpoint {
+            output.note(&format!(
+                "the receipt does not begin at genesis, so its reader needs `--checkpoint {block}`, and must compare \
+                 that hash with `time-cli getblockhash HEIGHT` at a node that they trust"
+            ));
+        }
         if self.qr {
             receipt.network = ReceiptNetwork::Hash(genesis);
         }
@@ -55,6 +65,7 @@ impl ReceiptArgs {
             output.result(&json!({"txid": self.txid, "file": path, "checkpoint": checkpoint}), || {
                 let known = checkpoint.map(|block| format!(" --checkpoint {block}")).unwrap_or_default();
                 let command = format!("{} verify {}", program("time-cli"), quoted(&path.to_string_lossy()));
+                let genesis = if is_described { genesis.to_string() } else { "genesis.toml".to_owned() };
                 format!("{}: `{command} --genesis {genesis}{known}` checks it, without a node", path.display())
             });
         } else if self.qr {
@@ -107,8 +118,19 @@ impl VerifyArgs {
     pub fn run(&self, node: &NodeArgs, output: Output) -> Result<Exit, Error> {
         let receipt = Receipt::parse(self.text()?.trim())?;
         let genesis = Self::genesis_of(node, &receipt.network)?;
-        let proven =
-            receipt.check(&genesis, &[self.checkpoints.clone(), node.trust()?.checkpoints].concat(), now_ms())?;
+        let checkpoints = [self.checkpoints.clone(), node.trust()?.checkpoints].concat();
+        let proven = receipt.check(&genesis, &checkpoints, now_ms()).inspect_err(|error| {
+            // The hash is not shown: a checkpoint that is copied from the receipt would make any forgery pass.
+            let start = receipt.path.first().map(|link| Checkpoint::of_header(&link.header));
+            if let (ReceiptError::Trust(_), Some(start @ Checkpoint { height, time_ms, .. })) = (error, start)
+                && receipt.check(&genesis, &[start], now_ms()).is_ok()
+            {
+                output.note(&format!(
+                    "the receipt begins at block {height}, which it does not prove. Get HASH with `time-cli getblockhash \
+                     {height}` from a node that you trust, and add `--checkpoint {height}:HASH:{time_ms}`"
+                ));
+            }
+        })?;
         let payees: Vec<Value> = receipt
             .payment
             .outputs

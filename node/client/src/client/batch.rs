@@ -35,6 +35,10 @@ impl Answer {
         self.result.is_err()
     }
 
+    pub(crate) fn is_refused_as(&self, reason: &str) -> bool {
+        self.result.as_ref().is_err_and(|rejection| rejection.reason() == reason)
+    }
+
     pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<T, RpcFailure> {
         crate::json::read(&self.result?).ok_or(RpcFailure::Answer { method: self.method, what: "a field" })
     }

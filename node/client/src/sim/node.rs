@@ -142,6 +142,7 @@ impl<'a> Server<'a> {
             "listunspent" => self.unspent(&params[0]),
             "getaddresshistory" => self.history(params)?,
             "sendrawtransaction" => self.send(from_hex(params[0].as_str().unwrap()).unwrap())?,
+            "getreceipt" if self.node.is_old && !params[3].is_null() => return Err(refusal("bad-parameter")),
             "getreceipt" => json!({"txid": params[0], "receipt": self.receipt(txid())?}),
             "getrawtransaction" => {
                 let mut known = self.finals().map(|done| &done.transaction).chain(self.pending());

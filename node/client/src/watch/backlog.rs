@@ -1,13 +1,11 @@
 //! Prefetches receipts in batches, so that a watcher's backlog does not cost a round trip per payment.
 
 use crate::chain::Proof;
-use crate::client::{Answer, Call};
+use crate::client::Answer;
 use crate::history::PROOFS_AT_ONCE;
-use crate::{Chain, Error};
-use serde_json::json;
+use crate::{Chain, Error, RpcFailure};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use timecoin_api as api;
 use timecoin_protocol::hash::Txid;
 
 /// Maximum age of a prefetched receipt. A receiver may be down for days, and a mainnet's receipts expire.
@@ -34,12 +32,12 @@ impl Backlog {
         if age > PREFETCHED_AGE_MAX || !self.prefetched.contains_key(&txid) {
             self.prefetch(chain, txid).await;
         }
-        let Some(answer) = self.prefetched.remove(&txid) else {
-            return chain.receipt(txid, self.checkpoint).await;
+        let answer = match self.prefetched.remove(&txid) {
+            None => chain.prefetch_receipts(&[txid], self.checkpoint).await?.pop(),
+            prefetched => prefetched,
         };
-        let answer: api::Receipt = answer.parse()?;
-        let (receipt, proven) = chain.check(txid, &answer.receipt).await?;
-        chain.proof_for_others(receipt, proven, self.checkpoint).await
+        let answer = answer.ok_or(RpcFailure::Answer { method: "getreceipt", what: "the receipt" })?;
+        chain.finish_receipt(txid, answer, self.checkpoint).await
     }
 
     /// Fetches a batch of receipts that begins at `first`, if other transactions follow that one.
@@ -50,9 +48,8 @@ impl Backlog {
         if next.len() < 2 {
             return;
         }
-        let calls: Vec<Call> = next.iter().map(|txid| ("getreceipt", json!([txid, false, self.checkpoint]))).collect();
-        match chain.client().batch(calls).await {
-            Ok((_, answers)) => self.prefetched.extend(next.into_iter().zip(answers)),
+        match chain.prefetch_receipts(&next, self.checkpoint).await {
+            Ok(answers) => self.prefetched.extend(next.into_iter().zip(answers)),
             // A batch may time out on a narrow link, so the rest of the pass asks for single receipts.
             Err(_) => self.txids.clear(),
         }

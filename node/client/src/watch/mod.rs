@@ -68,6 +68,9 @@ pub struct Incoming {
     pub height: Option<u64>,
     /// Text of the receipt.
     pub receipt: String,
+    /// The block that a reader of the receipt must trust, as `HEIGHT:HASH:TIME_MS`, unless genesis is enough.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<String>,
     /// Whether a watched address has signed the payment. See [`Watcher::internal`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub internal: bool,

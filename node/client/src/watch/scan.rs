@@ -178,6 +178,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
                 payers: payers(body).iter().map(|payer| chain.address(payer)).collect(),
                 height,
                 receipt: proof.receipt.text(),
+                checkpoint: proof.checkpoint.map(|checkpoint| checkpoint.to_string()),
                 internal,
             };
             let name = if self.progress.wallet.is_some() { payment.id.clone() } else { txid.to_string() };

@@ -27,7 +27,7 @@ fn carried(survivors: &[Survivor]) -> BTreeSet<Txid> {
 }
 
 fn coins(outcome: &Outcome) -> Vec<Output> {
-    outcome.balances.allot(&[]).unwrap().outputs
+    outcome.balances.allot(&[], Amount::ZERO).unwrap().outputs
 }
 
 #[test]
@@ -222,14 +222,15 @@ fn bonds_come_out_of_their_owners_money_and_dust_is_reported_g_3() {
     assert_eq!(balances.burned, Amount(BOND / 5 + 1));
 
     let declare = |validator, owner, units: Option<u64>| Bond { validator, owner, amount: units.map(Amount) };
-    let allotment = balances.allot(&[declare(staying, owner, None), declare(newcomer, richest, Some(BOND))]).unwrap();
+    let allotment =
+        balances.allot(&[declare(staying, owner, None), declare(newcomer, richest, Some(BOND))], Amount::ZERO).unwrap();
     let added = Output { amount: Amount(BOND), lock: Lock::Bond { validator: newcomer, owner: richest } };
     let mut coins = [coin(&offender, 2 * BOND - BOND / 5), coin(&rich, 2 * BOND + 7)];
     coins.sort_by_key(|coin| *coin.lock.owner());
     assert_eq!(allotment.outputs, [[bond(staying, 2 * BOND), added], coins].concat());
     assert_eq!(allotment.dust, [(owner, Amount(545))]);
 
-    let refused = |bonds: &[Bond]| balances.allot(bonds).unwrap_err();
+    let refused = |bonds: &[Bond]| balances.allot(bonds, Amount::ZERO).unwrap_err();
     assert!(matches!(refused(&[declare(newcomer, richest, None)]), RelaunchError::NoBond { .. }));
     assert!(matches!(refused(&[declare(newcomer, owner, None)]), RelaunchError::NoBond { .. }));
     assert!(matches!(refused(&[declare(offender, offending, Some(BOND))]), RelaunchError::Offender(_)));

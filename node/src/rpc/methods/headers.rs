@@ -8,7 +8,8 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::shape::hex_of;
 use timecoin_api::{self as api, SignedHeader, Validators};
-use timecoin_protocol::validator::{Height, Validator};
+use timecoin_protocol::block::{Commit, Header};
+use timecoin_protocol::validator::{Height, Validator, ValidatorSet};
 
 methods![
     Method {
@@ -42,8 +43,31 @@ methods![
         public: Some(cost::READ),
         handler: Storage(headers),
     },
+    Method {
+        name: "getheaderpath",
+        about: "Returns the few headers that a light client needs between a block that it trusts and a later one. \
+                Each is signed by a quorum of the validators that the one before it names. A long path ends early, \
+                after about 256 KiB: ask again from its last height.",
+        params: &[
+            required(
+                "from",
+                "integer",
+                "height of the trusted block, or 0 for genesis. If the node lacks that block, the result is the part \
+                 above it of the path from genesis, which the client's validators may not vouch for",
+            ),
+            required("to", "integer", "height of the block to prove"),
+        ],
+        result: "the headers between the two, oldest first, each with `next_validators`",
+        errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
+        example: "[0, 1]",
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Storage(header_path),
+    },
 ];
 
+/// Size at which a piece of `getheaderpath` ends, in bytes of JSON. A slow phone loads it in a few seconds.
+const PATH_BYTES_TARGET: usize = 256 * 1024;
 /// Bytes of JSON in an entry of `getheaders` besides its canonical bytes, at most.
 const HEADER_FRAME_BYTES: usize = 160;
 
@@ -87,14 +111,44 @@ fn headers(context: &Context, args: &Args) -> Result<Vec<SignedHeader>, RpcError
     if from == Height(0) || from > tip.next() {
         return Err(RpcError::out_of_range("from", &format!("a height from 1 to {}", tip.next())));
     }
+    let heights = (from.0..=tip.0).take(args.count("count", HEADERS_DEFAULT, HEADERS_MAX)?);
+    page(heights.map(|height| header(context, Height(height))), HEADERS_BYTES_TARGET)
+}
+
+fn header_path(context: &Context, args: &Args) -> Result<Vec<SignedHeader>, RpcError> {
+    let chain = &context.pinned().chain;
+    let from: Height = args.required("from")?;
+    let to: Height = args.required("to")?;
+    if to <= from || to > chain.tip() {
+        return Err(RpcError::out_of_range("to", &format!("a height above `from`, up to {}", chain.tip())));
+    }
+    let kept = || chain.kept().range_with(to).ok_or_else(RpcError::block_not_stored);
+    let checkpoint = kept()?.contains(&from).then_some(from);
+    let path = chain.path_to(to, &context.view.first_set, checkpoint);
+    // Blocks that were pruned during the search are no damage.
+    if !kept()?.contains(&checkpoint.unwrap_or(to)) {
+        return Err(RpcError::block_not_stored());
+    }
+    let between = path?.into_iter().filter(|signed| from < signed.header.height && signed.header.height < to);
+    page(
+        between.map(|signed| Ok(entry(&signed.header, &signed.commit, Some(&signed.next_validators)))),
+        PATH_BYTES_TARGET,
+    )
+}
+
+/// Collects entries until their JSON exceeds a size.
+fn page(
+    entries: impl Iterator<Item = Result<SignedHeader, RpcError>>,
+    bytes_target: usize,
+) -> Result<Vec<SignedHeader>, RpcError> {
     let mut found = Vec::new();
     let mut bytes = 0;
-    for height in (from.0..=tip.0).take(args.count("count", HEADERS_DEFAULT, HEADERS_MAX)?) {
-        let entry = header(context, Height(height))?;
+    for entry in entries {
+        let entry = entry?;
         bytes += HEADER_FRAME_BYTES + entry.header.len() + entry.commit.len();
         bytes += entry.next_validators.as_ref().map_or(0, String::len);
         found.push(entry);
-        if bytes > HEADERS_BYTES_TARGET {
+        if bytes > bytes_target {
             break;
         }
     }
@@ -106,16 +160,20 @@ fn header(context: &Context, height: Height) -> Result<SignedHeader, RpcError> {
     let header = &block.block.header;
     let next_validators = if header.closes_epoch() {
         let next = context.pinned().chain.epoch(header.epoch.next())?.ok_or_else(RpcError::block_not_stored)?;
-        Some(hex_of(&*next.validators))
+        Some(next.validators)
     } else {
         None
     };
-    Ok(SignedHeader {
-        height,
-        hash: block.commit.block,
+    Ok(entry(header, &block.commit, next_validators.as_deref()))
+}
+
+fn entry(header: &Header, commit: &Commit, next_validators: Option<&ValidatorSet>) -> SignedHeader {
+    SignedHeader {
+        height: header.height,
+        hash: commit.block,
         header: hex_of(header),
-        commit: hex_of(&block.commit),
-        next_validators,
+        commit: hex_of(commit),
+        next_validators: next_validators.map(hex_of),
         _more: (),
-    })
+    }
 }

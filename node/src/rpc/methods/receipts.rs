@@ -1,15 +1,20 @@
 //! Receipts: payments with the proof that they are final (`SPEC.md` T-7).
 
 use super::define::{cost, methods};
-use crate::query::{Issued, RpcError, code, receipt};
+use crate::query::{Issued, RpcError, Start, code, receipt};
 use crate::rpc::context::Context;
-use crate::rpc::method::{Access, Args, optional, required};
+use crate::rpc::method::{Access, Args, Param, optional, required};
 use std::sync::Arc;
 use timecoin_api::Receipt;
-use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
-use timecoin_protocol::codec::encoded_len;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::validator::Height;
+
+/// The parameter that leaves the path from genesis out of a receipt.
+pub(super) const SHORT: Param = optional(
+    "short",
+    "boolean",
+    "true: the receipt has only its last one or two headers, and by default no genesis description, for clients \
+     that follow the validators with `getheaderpath` (default false)",
+);
 
 methods![Method {
     name: "getreceipt",
@@ -21,7 +26,7 @@ methods![Method {
         optional(
             "genesis",
             "boolean",
-            "true (default): include the genesis description, for verifiers that know only the \
+            "true (default): include the genesis description if it fits, for verifiers that know only the \
              genesis hash; false: omit it, for verifiers that have it and for QR codes",
         ),
         optional(
@@ -31,6 +36,7 @@ methods![Method {
              genesis (0); on a mainnet, where trust in the genesis validators expires, it is the \
              payment's block",
         ),
+        SHORT,
     ],
     result: "the receipt",
     errors: &[code::MISC, code::NOT_FOUND, code::INVALID_PARAMETER],
@@ -42,8 +48,13 @@ methods![Method {
 
 async fn get_receipt(context: Arc<Context>, args: Args) -> Result<Receipt, RpcError> {
     let txid: Txid = args.required("txid")?;
-    let whole = args.optional("genesis")?.unwrap_or(true);
-    let checkpoint: Option<Height> = args.optional("checkpoint")?;
+    let start = match (args.optional("checkpoint")?, args.optional(SHORT.name)?.unwrap_or(false)) {
+        (None, false) => Start::Usual,
+        (None, true) => Start::Short,
+        (Some(height), false) => Start::Checkpoint(height),
+        (Some(_), true) => return Err(RpcError::out_of_range("checkpoint", "none, since the receipt is to be short")),
+    };
+    let whole = args.optional("genesis")?.unwrap_or(start != Start::Short);
     let not_final = || {
         RpcError::not_found(
             "receipt",
@@ -51,11 +62,10 @@ async fn get_receipt(context: Arc<Context>, args: Args) -> Result<Receipt, RpcEr
              gettransactionfinality says which, if it can",
         )
     };
-    let Issued { receipt, height, checkpoint } =
-        receipt(&context, txid, whole, checkpoint).await?.ok_or_else(not_final)?;
-    if encoded_len(&receipt) > RECEIPT_BYTES_MAX {
+    let Issued { receipt, height, checkpoint } = receipt(&context, txid, whole, start).await?.ok_or_else(not_final)?;
+    if !receipt.fits() {
         let hint = "the validators have changed too often since genesis: pass a `checkpoint` that \
-                 the verifier trusts";
+                 the verifier trusts, or `short`";
         return Err(RpcError::new(code::MISC, "the receipt is too long", "too-long", hint));
     }
     let checkpoint = checkpoint.map(|checkpoint| checkpoint.to_string());

@@ -2,7 +2,8 @@
 
 use super::finality::{timeout, wait};
 use super::pool::fee_rate;
-use crate::query::{RpcError, Shortfall, code, current_finality, submit_reason, with_receipt};
+use super::receipts::SHORT;
+use crate::query::{RpcError, Shortfall, code, current_finality, submit_reason, with_receipt, with_short_receipt};
 use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSACTIONS_MAX};
 use crate::rpc::context::Context;
 use crate::rpc::method::Args;
@@ -35,6 +36,7 @@ pub(super) async fn send_raw_transaction(context: Arc<Context>, args: Args) -> R
 pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<FinalityWithReceipt, RpcError> {
     let transaction = decoded(&args.required("hex")?)?;
     let timeout = timeout(&args)?;
+    let is_short = args.optional(SHORT.name)?.unwrap_or(false);
     let txid = transaction.txid();
     let height = match send(&context, transaction, Terms::of(&args)?).await {
         Ok(_) => None,
@@ -47,7 +49,13 @@ pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<F
         Some(height) => context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(height))),
         None => wait(&context, txid, timeout).await.map_err(naming_txid)?,
     };
-    with_receipt(&context, current_finality(&context, txid, &outcome), true).await.map_err(naming_txid)
+    let finality = current_finality(&context, txid, &outcome);
+    let answer = if is_short {
+        with_short_receipt(&context, finality).await
+    } else {
+        with_receipt(&context, finality, true).await
+    };
+    answer.map_err(naming_txid)
 }
 
 /// Returns the highest fee that is accepted for a transaction.

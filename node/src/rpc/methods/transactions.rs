@@ -3,6 +3,7 @@
 use super::build;
 use super::define::{cost, methods};
 use super::finality::TIMEOUT;
+use super::receipts::SHORT;
 use super::sending::{self, decoded};
 use crate::query::{RpcError, code, current_finality, status_name};
 use crate::rpc::context::Context;
@@ -123,7 +124,7 @@ methods![
         name: "sendandwait",
         about: "Submits a signed transaction, waits until it is final or rejected, and returns its status with \
                 its receipt. Repeating the call is safe, also after a timeout.",
-        params: &[required("hex", "string", "canonical bytes in hexadecimal"), TIMEOUT, MAX_FEE, NO_WAIT],
+        params: &[required("hex", "string", "canonical bytes in hexadecimal"), TIMEOUT, MAX_FEE, NO_WAIT, SHORT],
         result: "the status, which is final, committed or rejected",
         errors: &[
             code::MISC,

@@ -152,8 +152,14 @@ fn with_versioned_links(page: &[u8]) -> String {
 
 /// Returns the settings of the pages. Their visitors trust this node with their keys, and so with the checkpoint.
 fn settings(view: &View) -> String {
-    let is_mainnet = view.genesis.network == NetworkKind::Mainnet;
-    let checkpoints = Vec::from_iter(is_mainnet.then(|| Checkpoint::of(&view.state.load()).to_string()));
+    let state = view.state.load();
+    // A checkpoint costs the page a round trip, and saves a new phone the path from genesis.
+    let is_useful = match view.genesis.network {
+        NetworkKind::Mainnet => true,
+        NetworkKind::Testnet => state.validators != view.first_set.validators,
+        NetworkKind::Devnet => false,
+    };
+    let checkpoints = Vec::from_iter(is_useful.then(|| Checkpoint::of(&state).to_string()));
     let (wallet, faucet) = (view.invitation.wallet.get(), &view.invitation.faucet);
     json!({"rpc": "../", "genesis": view.genesis_hash, "checkpoints": checkpoints, "wallet": wallet, "faucet": faucet})
         .to_string()

@@ -1,7 +1,7 @@
 // Checks the receipt in the text field whenever it changes.
 const place = document.getElementById("check");
 const field = document.getElementById("receipt");
-const checkpoint = document.getElementById("checkpoint"); // Only on a mainnet.
+const checkpoint = document.getElementById("checkpoint"); // Absent while genesis is enough for every receipt.
 const result = document.getElementById("result");
 const module = fetch(place.dataset.module); // Both files come at the same time.
 const { load } = await import(place.dataset.script);

@@ -1,7 +1,7 @@
 //! Receipt download, and verification in the browser.
 
 use super::{Frame, parameter};
-use crate::query::{Issued, receipt};
+use crate::query::{Issued, fullest_receipt};
 use crate::web::root::Root;
 use crate::web::{POLICY, Site, page};
 use askama::Template;
@@ -11,8 +11,10 @@ use axum::http::header::{CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_T
 use axum::response::{IntoResponse, Response, Result};
 use std::sync::Arc;
 use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::receipt::ReceiptNetwork;
 
 /// Maximum size of a genesis description embedded in the page, in bytes. It is needed for receipts
 /// that do not include one.
@@ -33,7 +35,7 @@ impl Site {
     /// Returns a payment's receipt; `None` if the payment is not final.
     async fn receipt(&self, txid: &str) -> Result<Option<Issued>> {
         let Ok(txid) = txid.parse::<Txid>() else { return Ok(None) };
-        Ok(receipt(&self.context, txid, true, None).await?)
+        Ok(fullest_receipt(&self.context, txid).await?)
     }
 }
 
@@ -56,15 +58,21 @@ pub async fn check(State(site): State<Arc<Site>>, root: Root, RawQuery(query): R
     };
     let view = &site.context.view;
     let known = found.as_ref().and_then(|found| found.checkpoint);
-    let is_mainnet = view.genesis.network == NetworkKind::Mainnet;
-    let checkpoint = is_mainnet.then(|| known.map(|checkpoint| checkpoint.to_string()).unwrap_or_default());
-    let receipt = found.map(|found| found.receipt.text()).unwrap_or_default();
+    // A pasted receipt may begin at a checkpoint too, once the validators have changed.
+    let may_need_one =
+        view.genesis.network == NetworkKind::Mainnet || view.state.load().validators != view.first_set.validators;
+    let checkpoint = known.map(|checkpoint| checkpoint.to_string()).or_else(|| may_need_one.then(String::new));
     let description = encode(&*view.genesis);
-    let genesis = if description.len() <= DESCRIPTION_BYTES_MAX {
+    // A large description is in the receipt, unless that had no room for it.
+    let is_needed = found.as_ref().map_or(description.len() > RECEIPT_BYTES_MAX / 2, |found| {
+        matches!(found.receipt.network, ReceiptNetwork::Hash(_))
+    });
+    let genesis = if is_needed || description.len() <= DESCRIPTION_BYTES_MAX {
         hex::encode(description)
     } else {
         view.genesis_hash.to_string()
     };
+    let receipt = found.map(|found| found.receipt.text()).unwrap_or_default();
     // Allow WebAssembly, but still only the node's own scripts.
     let policy = POLICY.replace("script-src 'self'", "script-src 'self' 'wasm-unsafe-eval'");
     let page = page(StatusCode::OK, &Check { frame: site.frame(root, "receipt"), genesis, receipt, checkpoint });

@@ -118,7 +118,33 @@ fn relaunch(outputs: usize, owners: usize) -> String {
 #[test]
 fn a_chain_that_ends_with_a_closing_block_of_next_year_is_relaunched_with_a_warning_above_20_000_owners() {
     let warnings = relaunch(21_000, 20_001);
-    assert!(warnings.contains("more than 20000 owners, receipts may become too long"), "{warnings}");
+    assert!(warnings.contains("more than 20000 owners, each new wallet loads"), "{warnings}");
+}
+
+#[test]
+fn a_genesis_that_wallets_could_not_read_is_refused_until_small_balances_are_left_out() {
+    let _permit = heavy();
+    let directory = tempfile::tempdir().unwrap();
+    let mut reader = Reader::new(directory.path().to_owned());
+    reader.run("timed init --dir my-node");
+    // The first 250 owners get two coins. The file would be within its limit, but not the description.
+    let old = fill(&directory.path().join("my-node"), 160_250, 160_000);
+    let address = address_text(&old.validators.members()[0].payout, NetworkKind::Devnet);
+    reader.run("timed relaunch export --config my-node/config.toml");
+    reader.run(&format!(
+        "timed genesis join --config my-node/config.toml --network new --payout {address} --host 127.0.0.1"
+    ));
+    reader.run("! timed relaunch build *.export new-*.toml");
+    assert!(
+        reader.ran.err.contains("--min-balance") && !directory.path().join("relaunch").exists(),
+        "{}",
+        reader.ran.err
+    );
+    reader.run("timed --json relaunch build *.export new-*.toml --min-balance 2");
+    let built = reader.ran.json();
+    assert_eq!(built["dust"].as_array().unwrap().len(), 159_750);
+    assert_eq!(built["supply"], old.supply.0 - 159_750 * UNITS);
+    assert_eq!(coins(&directory.path().join("relaunch/genesis.toml")).len(), 251);
 }
 
 #[test]

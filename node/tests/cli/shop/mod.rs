@@ -4,6 +4,7 @@
 #![cfg(unix)]
 
 mod accounts;
+mod aged;
 mod connection;
 mod copies;
 mod input;

@@ -1,6 +1,7 @@
 //! `timed relaunch build`: makes the new genesis file. The order of the files changes no byte.
 
 use super::{check_vacant, failed, publish, refused};
+use crate::bounds::DESCRIPTION_BYTES_MAX;
 use crate::cli::devnet::{genesis_file, now_ms};
 use crate::cli::failure::Failure;
 use crate::cli::output::{BOLD, Output, styled, table};
@@ -10,7 +11,7 @@ use crate::cli::timed::genesis::{
 use crate::config::GenesisFile;
 use crate::exit::Exit;
 use crate::relaunch::{Bond, Carried, MAGIC, Outcome, RelaunchError, Survivors};
-use crate::wallet::format_time;
+use crate::wallet::{format_time, parse_amount};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -25,6 +26,9 @@ use timecoin_protocol::transaction::Lock;
 
 /// Number of owners above which the genesis description leaves little room in a receipt (T-7).
 const OWNERS_ADVISED_MAX: usize = 20_000;
+/// Size of the largest description, in bytes. A newcomer's download (N-44) and a public endpoint's answer to a wallet
+/// both hold 4 MiB, with what surrounds the description.
+const GENESIS_BYTES_MAX: usize = DESCRIPTION_BYTES_MAX - 64 * 1024;
 /// The beginning of every receipt. Its data never has an `i`, so this also separates receipts.
 const RECEIPT_PREFIX: &str = "timereceipt1";
 
@@ -41,6 +45,10 @@ pub struct BuildArgs {
     /// may be repeated [default: the address's old bond for the same key].
     #[arg(long, value_name = "ADDRESS=AMOUNT", value_parser = fund)]
     bond: Vec<(Owner, NetworkKind, Amount)>,
+    /// Leave out balances below this amount, in TIME, to keep the genesis small. Their owners lose them; --json
+    /// lists them.
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_amount)]
+    min_balance: Option<Amount>,
     #[command(flatten)]
     start: Start,
     /// Build although the exports stand for less than a third of the weight. Final payments may be
@@ -97,7 +105,7 @@ impl BuildArgs {
         }
         let name = new_name(&founders, &outcome).map_err(refused)?;
         let bonds = self.bonds(&founders).map_err(refused)?;
-        let allotment = outcome.balances.allot(&bonds).map_err(refused)?;
+        let allotment = outcome.balances.allot(&bonds, self.min_balance.unwrap_or_default()).map_err(refused)?;
         let time_ms = self.start.time_ms(&founders).map_err(|problem| Problems(vec![problem]))?;
         let genesis = Genesis { name, time_ms, outputs: allotment.outputs, ..outcome.genesis.clone() };
         genesis.check().map_err(|error| Problems(vec![error.into()]))?;
@@ -130,7 +138,7 @@ impl BuildArgs {
             "# Relaunch of the network {old_genesis}\n# after block {old_height}, {old_block}.\n{}",
             file.to_toml()?
         );
-        if text.len() > TEXT_BYTES_MAX {
+        if text.len() > TEXT_BYTES_MAX || encoded_len(&file.genesis) > GENESIS_BYTES_MAX {
             return Err(refused(RelaunchError::TooLarge(owners(&file.genesis))));
         }
         let files = [(self.output.join(Carried::FILE), carried.to_json()), (genesis_file(&self.output), text)];
@@ -216,8 +224,9 @@ fn warnings(genesis: &Genesis, outcome: &Outcome) -> Vec<String> {
     }
     if owners(genesis) > OWNERS_ADVISED_MAX {
         warnings.push(format!(
-            "with more than {OWNERS_ADVISED_MAX} owners, receipts may become too long to read: they embed the genesis \
-             description, which takes {} of their {RECEIPT_BYTES_MAX} bytes",
+            "with more than {OWNERS_ADVISED_MAX} owners, each new wallet loads a genesis description of {} bytes. Near \
+             {RECEIPT_BYTES_MAX}, readers of receipts need the genesis file, and wallets up to 0.4.0 cannot connect; \
+             --min-balance leaves out small balances",
             encoded_len(genesis)
         ));
     }
