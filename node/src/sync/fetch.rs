@@ -268,7 +268,8 @@ impl Download {
     /// Fetches all parts, from all peers that have them.
     async fn run(self: Arc<Self>) -> Result<(), SnapshotError> {
         let parts = self.missing.count();
-        let (begin, mut reported, mut progress) = (Instant::now(), Instant::now(), (Instant::now(), parts));
+        let (begin, mut reported, mut progress) =
+            (Instant::now(), Instant::now(), (Instant::now(), self.missing.stage()));
         let (mut asked, mut refused, mut workers) = (HashSet::new(), Vec::new(), JoinSet::new());
         loop {
             let missing = self.missing.count();
@@ -281,8 +282,8 @@ impl Download {
             if self.stuck_at.is_some_and(|stuck_at| height > stuck_at) {
                 return Err(SnapshotError::Unneeded);
             }
-            if missing < progress.1 {
-                progress = (Instant::now(), missing);
+            if self.missing.stage() != progress.1 {
+                progress = (Instant::now(), self.missing.stage());
             } else if self.is_replaced.load(Ordering::Relaxed)
                 || progress.0.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX)
             {

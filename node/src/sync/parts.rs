@@ -4,26 +4,37 @@ use crate::bounds::SNAPSHOT_PIECES_MAX;
 use crate::mutex::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering};
 use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 
 /// The missing parts, each with the number of peers fetching it. A part goes to a second peer only
 /// when no unassigned part is left, so a slow peer delays only its own share.
 #[derive(Debug)]
-pub(super) struct Missing(Mutex<BTreeMap<u8, usize>>);
+pub(super) struct Missing {
+    parts: Mutex<BTreeMap<u8, usize>>,
+    /// The most pieces that any peer has sent of one part.
+    depth: AtomicU32,
+}
 
 impl Missing {
     pub(super) fn new(parts: impl Iterator<Item = u8>) -> Self {
-        Self(Mutex::new(parts.map(|part| (part, 0)).collect()))
+        Self { parts: Mutex::new(parts.map(|part| (part, 0)).collect()), depth: AtomicU32::new(0) }
     }
 
     /// Returns the number of missing parts.
     pub(super) fn count(&self) -> usize {
-        lock(&self.0).len()
+        lock(&self.parts).len()
+    }
+
+    /// Returns a value that changes whenever the download advances. The part with a large genesis takes minutes on a
+    /// slow line, so pieces count too. They are unchecked, so only a new maximum does, of which a liar has few.
+    pub(super) fn stage(&self) -> (usize, u32) {
+        (self.count(), self.depth.load(Ordering::Relaxed))
     }
 
     /// Returns the next part to fetch, if there is one. Only an idle peer gets that of another, since copies share our line.
     fn begin(&self, is_idle: bool) -> Option<u8> {
-        let mut missing = lock(&self.0);
+        let mut missing = lock(&self.parts);
         let (part, fetched_by) = missing
             .iter_mut()
             .filter(|(_, fetched_by)| is_idle || **fetched_by == 0)
@@ -34,14 +45,14 @@ impl Missing {
 
     /// Records that a peer failed to deliver a part.
     pub(super) fn give_up(&self, part: u8) {
-        if let Some(fetched_by) = lock(&self.0).get_mut(&part) {
+        if let Some(fetched_by) = lock(&self.parts).get_mut(&part) {
             *fetched_by = fetched_by.saturating_sub(1);
         }
     }
 
     /// Records that a part has arrived. Returns whether it was still missing.
     pub(super) fn arrived(&self, part: u8) -> bool {
-        lock(&self.0).remove(&part).is_some()
+        lock(&self.parts).remove(&part).is_some()
     }
 }
 
@@ -94,6 +105,7 @@ impl<'a, T> Share<'a, T> {
     pub(super) fn add(&mut self, part: u8, piece: u32, outputs: Vec<T>) -> Option<Vec<T>> {
         let open = self.open.get_mut(&part).filter(|open| open.received == piece)?;
         open.received += 1;
+        self.missing.depth.fetch_max(open.received, Ordering::Relaxed);
         let is_last = outputs.len() < SNAPSHOT_PIECE_OUTPUTS || open.received == self.pieces_max;
         open.outputs.extend(outputs);
         is_last.then(|| self.open.remove(&part))?.map(|open| open.outputs)
@@ -138,6 +150,21 @@ mod tests {
         assert_eq!(share.add(3, 2, vec![2]), Some([full(0), full(1), vec![2]].concat()));
         drop(share);
         assert_eq!(missing.begin(false), Some(5), "another peer takes over");
+    }
+
+    /// Regression test: a part that took over a minute was abandoned each time.
+    #[test]
+    fn each_piece_of_a_long_part_is_progress_but_only_once_d_21() {
+        let missing = Missing::new([3].into_iter());
+        for is_first_try in [true, false] {
+            let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+            for _ in 0..5 {
+                let before = missing.stage();
+                let (part, piece) = share.next_piece().unwrap();
+                share.add(part, piece, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
+                assert_eq!(missing.stage() != before, is_first_try);
+            }
+        }
     }
 
     #[test]

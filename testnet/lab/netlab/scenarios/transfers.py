@@ -8,9 +8,9 @@ from pathlib import Path
 
 from netlab.errors import need
 from netlab.lab import Lab
-from netlab.node import Node
+from netlab.node import GENESIS, Node
 from netlab.payments import pay
-from netlab.scenario import Verdict, benchmark
+from netlab.scenario import Verdict, benchmark, scenario
 from netlab.shell import WORK, run, spawn
 from netlab.sites import Site
 from netlab.timing import after, wait
@@ -119,3 +119,20 @@ def fetch_snapshot(lab: Lab) -> Verdict:
     tip = maker.height()
     need(wait(lambda: maker.height() > tip, 10), "a block after the snapshot")
     return _compare(lab, maker, lambda _: size)
+
+
+@scenario
+def slow_part(lab: Lab) -> Verdict:
+    """At 256 kbit/s, a new node fetches a snapshot in which the part with the genesis takes over a minute."""
+    maker = lab.node()
+    lab.genesis([maker], epoch_blocks=10, block_ms=200)
+    output = f'\n[[outputs]]\namount = 100000000\nlock.address = "{"ab" * 20}"\n'
+    GENESIS.write_text(GENESIS.read_text() + output * 45_000)
+    need(wait(maker.start().height, 60), "first blocks")
+    await_snapshot(maker)
+    maker.stop()
+    node = lab.node()
+    node.site.limit("256kbit", "256kbit")
+    took = _sync(node, _copy_of(lab, maker, old=False), 170)
+    is_whole = "the snapshot is complete" in node.log() and "abandoned" not in node.log()
+    return Verdict(took is not None and is_whole, f"level {after(took)}; in one download: {is_whole}")
