@@ -169,24 +169,33 @@ fn on_a_mainnet_a_checkpoint_takes_the_place_of_validators_that_are_too_old_t_8(
 fn receipts_are_judged_as_the_vectors_say_t_8() {
     let (history, paid) = history();
     let pending = history.chain.payment(3, 4);
-    let mut forged = in_block(&history, &paid);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/receipts.json");
+    // Many paths are valid. The vectors keep the heights that they were recorded with, whatever the search finds now.
+    let recorded: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+    let path_of = |name: &str| -> Vec<SignedHeader> {
+        let links = Receipt::parse(recorded[name].as_str().unwrap()).unwrap().path;
+        links.iter().map(|link| history.at(link.header.height.0 as usize).clone()).collect()
+    };
+    let by_block = history.receipt(&paid, in_block(&history, &paid).proof, path_of("valid: in a block"));
+    let by_votes =
+        |voters| history.receipt(&pending, votes(&history, &pending, voters).proof, path_of("valid: by votes"));
+    let mut forged = by_block.clone();
     forged.payment.outputs[0].amount.0 += 1;
-    let mut unsigned = in_block(&history, &paid);
+    let mut unsigned = by_block.clone();
     unsigned.path[0].commit.signatures.pop();
-    let mut damaged = in_block(&history, &paid).text();
+    let mut damaged = by_block.text();
     damaged.replace_range(60..61, if damaged.as_bytes()[60] == b'q' { "p" } else { "q" });
     let cases = [
-        ("valid: in a block", in_block(&history, &paid).text()),
-        ("valid: by votes", votes(&history, &pending, &[0, 1, 3]).text()),
+        ("valid: in a block", by_block.text()),
+        ("valid: by votes", by_votes(&[0, 1, 3]).text()),
         ("invalid: another amount", forged.text()),
         ("invalid: a commit short of a quorum", unsigned.text()),
-        ("invalid: votes short of a quorum", votes(&history, &pending, &[0, 1]).text()),
+        ("invalid: votes short of a quorum", by_votes(&[0, 1]).text()),
         ("invalid: a changed character", damaged),
     ];
     let mut found: Map<String, Value> = cases.into_iter().map(|(name, text)| (name.to_owned(), text.into())).collect();
     found.insert("genesis hash".into(), history.chain.genesis.hash().to_string().into());
     found.insert("genesis".into(), hex::encode(encode(&history.chain.genesis)).into());
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/receipts.json");
     if std::env::var_os("TIMECOIN_WRITE_VECTORS").is_some() {
         std::fs::write(&file, serde_json::to_string_pretty(&found).unwrap() + "\n").unwrap();
     }

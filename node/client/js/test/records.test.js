@@ -43,7 +43,7 @@ test("200 payments with ids amid kills are made once each", async (t) => {
         assert.equal(txids.get(id) ?? txid, txid, `two results of ${id}`);
         txids.set(id, txid);
         next = Number(id) + 1;
-        if (next % 50 === 0) console.log(`${next} payments`);
+        if (next % 10 === 0) console.log(`${next} payments`);
       }
     }
   };

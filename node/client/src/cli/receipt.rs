@@ -42,19 +42,25 @@ pub struct ReceiptArgs {
 
 impl ReceiptArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let chain = source.chain(node, output).await?;
+        // One node may have pruned the block that another keeps.
         let Proof { mut receipt, proven, checkpoint } =
-            source.chain(node, output).await?.receipt(self.txid, self.checkpoint).await?;
-        let (genesis, checkpoint) = (receipt.network.hash(), checkpoint.map(|checkpoint| checkpoint.to_string()));
+            chain.client().at_any_node(|| chain.receipt(self.txid, self.checkpoint)).await?;
+        let genesis = receipt.network.hash();
         let is_described = matches!(receipt.network, ReceiptNetwork::Description(_));
         if !is_described {
             output.note("the receipt has no room for the network's description, so its reader needs the genesis file");
         }
-        if let Some(block) = &checkpoint {
+        if let Some(block @ Checkpoint { height, .. }) = checkpoint {
+            if let Some(wanted) = self.checkpoint.filter(|wanted| *wanted != height.0) {
+                output.note(&format!("a receipt from block {wanted} would be too long"));
+            }
             output.note(&format!(
                 "the receipt does not begin at genesis, so its reader needs `--checkpoint {block}`, and must compare \
-                 that hash with `time-cli getblockhash HEIGHT` at a node that they trust"
+                 that hash with `time-cli getblockhash {height}` at a node that they trust"
             ));
         }
+        let checkpoint = checkpoint.map(|checkpoint| checkpoint.to_string());
         if self.qr {
             receipt.network = ReceiptNetwork::Hash(genesis);
         }
@@ -82,7 +88,10 @@ impl ReceiptArgs {
 /// Returns the QR code of a text.
 pub fn qr_code(text: &str) -> Result<String, Error> {
     let code = QrCode::encode_text(text, QrCodeEcc::Low).map_err(|_| {
-        Error::input("the text is too long for a QR code; a receipt is shorter once its payment is in a block")
+        Error::input(
+            "the text is too long for a QR code; a receipt is shorter once its payment is in a block, but with \
+             many validators, or after they have changed, it needs a file (--output)",
+        )
     })?;
     Ok(drawn(&code))
 }
@@ -126,7 +135,7 @@ impl VerifyArgs {
                 && receipt.check(&genesis, &[start], now_ms()).is_ok()
             {
                 output.note(&format!(
-                    "the receipt begins at block {height}, which it does not prove. Get HASH with `time-cli getblockhash \
+                    "the receipt begins at block {height}, which it does not prove; hence the error below. Get HASH with `time-cli getblockhash \
                      {height}` from a node that you trust, and add `--checkpoint {height}:HASH:{time_ms}`"
                 ));
             }

@@ -104,7 +104,10 @@ fn wallets_work_although_the_shortest_path_exceeds_a_receipt() {
     assert!(payments[0]["checkpoint"].is_null() && payments[INCOMES]["checkpoint"].is_string());
     [0, INCOMES / 2, INCOMES].into_iter().for_each(|at| verify(net, &payments[at]));
 
-    let written = net.cli(&format!("{} receipt {txid} --output r", by(ANN))).ok();
+    let pruned =
+        liar(net, |request, honest| if request["method"] == "getreceipt" { refusal("unknown") } else { honest() });
+    let nodes = format!("--rpc {pruned},{} --cookie {1} --cookie {1}", net.url(), net.cookie().display());
+    let written = net.cli(&format!("{} {nodes} receipt {txid} --output r", by(ANN))).ok();
     net.cli(advice(&written.out, "verify ")).ok();
     let unaided = format!("verify r --genesis {}", net.genesis.hash());
     let refused = net.cli(&unaided);

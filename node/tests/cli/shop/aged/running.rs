@@ -43,8 +43,10 @@ impl Aged {
         }
         let file = GenesisFile { genesis: past.genesis.clone(), bootstrap: Vec::new(), checkpoints: Vec::new() };
         std::fs::write(net.path("net/genesis.toml"), file.to_toml().unwrap()).unwrap();
-        if let Some(place) = std::env::var_os("TIMECOIN_AGED_DIR") {
-            copy(&net.path("net"), &Path::new(&place).join(plan.name));
+        let place = std::env::var_os("TIMECOIN_AGED_DIR").map(|place| Path::new(&place).join(plan.name));
+        // Several tests may write the same plan.
+        if let Some(place) = place.filter(|place| std::fs::create_dir(place).is_ok()) {
+            copy(&net.path("net/."), &place);
         }
         Self { nodes: Vec::new(), net, past }
     }

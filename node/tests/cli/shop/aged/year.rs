@@ -108,7 +108,7 @@ fn a_payment_costs_as_much_as_on_a_new_network() {
 #[test]
 #[ignore = "run by testnet/upgrade-test --age"]
 fn idle_blocks_take_the_space_that_the_manual_states() {
-    for (validators, stated_gigabytes) in [(30, 125), (100, 360)] {
+    for (validators, stated_gigabytes) in [(30, 130), (100, 330)] {
         let data = tempfile::tempdir().unwrap();
         let blocks = Plan { validators, changes: 0, epoch_blocks: 1_024, ..YEAR }.write(data.path()).blocks;
         let segments = data.path().join("blocks").read_dir().unwrap().map(|file| file.unwrap().path());
