@@ -319,8 +319,9 @@ impl Download {
         let request = |(part, piece)| Request::Snapshot(SnapshotRequest::Outputs { height, part, piece });
         let mut share = Share::new(&self.missing, pieces_max(&view.genesis));
         let mut pipeline = Pipeline::new(&self.fetcher.requests, view, peer);
+        let start = Instant::now();
         while let Some((Request::Snapshot(SnapshotRequest::Outputs { part, piece, .. }), reply)) =
-            pipeline.next(|_| share.next_piece().map(request)).await
+            pipeline.next(|_| share.next_piece(start.elapsed()).map(request)).await
         {
             let outputs = match reply {
                 Reply::Body(body) => self.outputs(&body),

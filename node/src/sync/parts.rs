@@ -1,10 +1,11 @@
 //! Tracks the missing parts of a snapshot download, and the pieces that each peer has sent of them.
 
-use crate::bounds::SNAPSHOT_PIECES_MAX;
+use crate::bounds::{SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX};
 use crate::mutex::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 
 /// The missing parts, each with the number of peers fetching it. A part goes to a second peer only
@@ -78,11 +79,11 @@ impl<'a, T> Share<'a, T> {
         Self { missing, pieces_max, open: BTreeMap::new() }
     }
 
-    /// Returns the part and the piece to request next.
-    pub(super) fn next_piece(&mut self) -> Option<(u8, u32)> {
+    /// Returns the part and the piece to request next, `elapsed` after the first request.
+    pub(super) fn next_piece(&mut self, elapsed: Duration) -> Option<(u8, u32)> {
         // Pieces cannot be checked until their part is complete. So a peer that has sent many must finish a part.
         let has_room = self.open.values().map(|open| open.received).sum::<u32>() < SNAPSHOT_PIECES_MAX;
-        let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part())?;
+        let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part(elapsed))?;
         let open = self.open.entry(number).or_insert(OpenPart { outputs: Vec::new(), received: 0, next: 0 });
         open.next += 1;
         Some((number, open.next - 1))
@@ -96,9 +97,15 @@ impl<'a, T> Share<'a, T> {
 
     /// Returns the part with the most pieces, unless enough of it is in flight. Only its last piece shows its length,
     /// so we guess three times what has arrived. The outputs of a large genesis are all in one part.
-    fn longest_part(&self) -> Option<u8> {
+    fn longest_part(&self, elapsed: Duration) -> Option<u8> {
         let (number, open) = self.open.iter().max_by_key(|(_, open)| open.received)?;
-        (open.next < self.pieces_max.min(3 * open.received)).then_some(*number)
+        // Pieces in flight share the line and end together, which must happen well before the download counts as silent.
+        // The window cannot see to that: after the answers for small parts, it takes all pieces for small.
+        let in_flight = open.next.saturating_sub(open.received);
+        let piece_time = elapsed.checked_div(open.received)?;
+        let ends_in_time =
+            in_flight == 0 || piece_time * (in_flight + 1) <= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX / 2);
+        (ends_in_time && open.next < self.pieces_max.min(3 * open.received)).then_some(*number)
     }
 
     /// Adds a piece, if it is the next of its part. Returns the part's outputs if no more may follow.
@@ -132,7 +139,7 @@ mod tests {
     use super::*;
 
     fn requests(share: &mut Share<'_, u32>) -> Vec<(u8, u32)> {
-        std::iter::from_fn(|| share.next_piece()).collect()
+        std::iter::from_fn(|| share.next_piece(Duration::ZERO)).collect()
     }
 
     #[test]
@@ -160,18 +167,28 @@ mod tests {
             let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
             for _ in 0..5 {
                 let before = missing.stage();
-                let (part, piece) = share.next_piece().unwrap();
+                let (part, piece) = share.next_piece(Duration::ZERO).unwrap();
                 share.add(part, piece, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
                 assert_eq!(missing.stage() != before, is_first_try);
             }
         }
     }
 
+    /// Regression test: two pieces of 35 s each were requested together, so none arrived for over a minute.
+    #[test]
+    fn a_slow_line_gets_one_long_piece_at_a_time_d_21() {
+        let missing = Missing::new([3].into_iter());
+        let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+        assert_eq!(requests(&mut share), [(3, 0)]);
+        share.add(3, 0, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
+        assert_eq!([(); 2].map(|()| share.next_piece(Duration::from_secs(35))), [Some((3, 1)), None]);
+    }
+
     #[test]
     fn a_peer_that_ends_no_part_is_soon_asked_for_only_one_d_21() {
         let missing = Missing::new(0..=u8::MAX);
         let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
-        let first: Vec<_> = (0..SNAPSHOT_PIECES_MAX).filter_map(|_| share.next_piece()).collect();
+        let first: Vec<_> = (0..SNAPSHOT_PIECES_MAX).filter_map(|_| share.next_piece(Duration::ZERO)).collect();
         for (part, piece) in first {
             share.add(part, piece, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
         }
