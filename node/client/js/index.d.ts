@@ -112,6 +112,7 @@ export interface HistoryEntry {
   final: boolean;
   /** The height of its block, if it is in one yet. */
   height: number | null;
+  /** The date of its block. Without a `height`, it is the time of arrival and will change, so do not book by it. */
   date: Date | null;
   /** Income, or an expense if negative, without the fee. `null` if the node lacks the spent coins. */
   amount: bigint | null;
@@ -219,7 +220,7 @@ export interface PayOptions extends Abortable {
   maxFee?: bigint;
   /** Units per byte. The default is the least that the node asks for. */
   feeRate?: number;
-  /** The longest wait for finality. The default is a minute. */
+  /** The longest wait for the wallet's other payments (`busy`) and for finality together. The default is a minute. */
   timeoutMs?: number;
   /** Pays despite `already-paid` or `paid-by-copy`. It needs an id, which still pays only once. */
   again?: boolean;

@@ -67,7 +67,7 @@ pub struct InvoiceStatus {
 
 impl Chain {
     /// Returns the longest usual wait for a block: the first of an epoch takes two intervals.
-    fn block_delay_ms(&self) -> u64 {
+    pub(crate) fn block_delay_ms(&self) -> u64 {
         self.genesis().params.block_interval_ms.saturating_mul(2)
     }
 }
@@ -213,7 +213,7 @@ impl FromStr for Invoice {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let request = PaymentRequest::parse_unchecked(text)?;
-        if !request.fits_checksum_in(text) {
+        if !request.is_intact_in(text) {
             return Err(Error::input(
                 "the payment request was cut off or changed; copy the whole link and nothing else, or ask for it again",
             ));

@@ -60,6 +60,10 @@ safeguards! {
     FinalId,
     /// A request is paid only at a node that would show an earlier payment of it.
     RequestBlocks,
+    /// A list is complete only up to the height that came with it.
+    OwnTip,
+    /// A payment that one node has listed, and the next does not know, is asked for again.
+    AskAgain,
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@
 //! ends the doubt: that of the transaction, or that of another one that spent its coins.
 
 use crate::account::{raised_ceiling, submit_with};
-use crate::chain::NO_SHORT;
+use crate::chain::{BAD_PARAMETER, Presence};
+use crate::client::LAG_WAIT;
 use crate::error::missing;
 use crate::history::{Extent, Query, payers};
 use crate::host::Stopwatch;
@@ -119,11 +120,12 @@ impl Chain {
         };
         let (mut was_accepted, mut refusals) = (false, 0);
         let mut busy_answers = 0_usize;
+        let mut cause = None;
         loop {
             let slice = (!wait.is_zero()).then(|| wait.saturating_sub(watch.elapsed()).min(RESEND_INTERVAL));
             let answer = self.offer(transaction, max_fee, slice, &mut was_accepted).await;
             let turn = self.client().turn();
-            let (reason, details) = match answer {
+            let (mut reason, details) = match answer {
                 Ok(None) => return Ok(paid(None, None)),
                 Ok(Some(FinalityWithReceipt { finality, receipt, .. })) => match &finality.status.reason_text {
                     Some(text) => (printable(text), json!(finality.status)),
@@ -133,7 +135,9 @@ impl Chain {
                     },
                 },
                 Err(RpcFailure::Refused(rejection)) => {
-                    let is_temporary = was_accepted || TEMPORARY.contains(&rejection.reason());
+                    // Behind a gateway, another node may have listed a coin that this one does not know yet.
+                    let may_lag = rejection.reason() == "missing-input" && watch.elapsed() < LAG_WAIT;
+                    let is_temporary = was_accepted || may_lag || TEMPORARY.contains(&rejection.reason());
                     refusals += usize::from(!is_temporary);
                     let blocks = rejection.missing_below().map(|below| missing(below, rejection.last_gap().as_ref()));
                     let lack = blocks.map(|blocks| format!(", and the node lacks {blocks}"));
@@ -147,8 +151,21 @@ impl Chain {
             if let Some(other) = self.other_spender(attempts, &details).await {
                 return Ok(Settled::Defeated(other));
             }
-            let is_busy = details.get("reason").is_some_and(|reason| reason == "busy");
-            let time_limit = if is_busy && wait.is_zero() { BUSY_TIMEOUT } else { wait };
+            let refusal = details.get("reason").and_then(Value::as_str).unwrap_or_default();
+            if refusal == "timeout"
+                && let Some((kind, text)) = self.cause_of_delay(txid).await
+            {
+                if cause.replace(kind.clone()) != Some(kind) && watch.elapsed() < wait {
+                    self.host().notify(&format!("waiting: {text}"));
+                }
+                reason = format!("not final yet: {text}");
+            }
+            let is_busy = refusal == "busy";
+            let time_limit = match refusal {
+                "busy" if wait.is_zero() => BUSY_TIMEOUT,
+                "missing-input" if wait.is_zero() => LAG_WAIT,
+                _ => wait,
+            };
             if refusals >= self.client().node_count() || watch.elapsed() >= time_limit {
                 return Err(Error::NotFinal { txid, reason, was_accepted });
             }
@@ -165,6 +182,16 @@ impl Chain {
         }
     }
 
+    /// Returns the node's main reason why a payment is not final: a word for programs, and a text with the remedy.
+    async fn cause_of_delay(&self, txid: Txid) -> Option<(String, String)> {
+        let explanation = self.client().call("explaintransaction", json!([txid])).await.ok()?;
+        let field = |name| explanation.pointer("/causes/0")?.get(name)?.as_str().map(printable);
+        let (kind, text, hint) = (field("reason")?, field("text")?, field("hint")?);
+        // A second attempt with a higher fee would be a double spend, which may itself have to wait for a block.
+        let fee = if kind == "fee" { ". A sent payment keeps its fee, and the next block makes room" } else { "" };
+        Some((kind, format!("{text} ({hint}){fee}")))
+    }
+
     /// Hands a transaction to a node. Returns its status after at most `wait`, if that is given.
     async fn offer(
         &self,
@@ -178,7 +205,7 @@ impl Chain {
             let ceiling = raised_ceiling(transaction, max_fee);
             let mut answer =
                 self.client().ask("sendandwait", json!([hex, wait.as_millis(), ceiling, null, true])).await;
-            if matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == NO_SHORT) {
+            if matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == BAD_PARAMETER) {
                 answer = self.client().ask("sendandwait", json!([hex, wait.as_millis(), ceiling])).await;
             }
             match answer {
@@ -217,8 +244,8 @@ impl Chain {
     }
 
     async fn spender_among(&self, suspects: &[Txid], attempts: &[Transaction]) -> Option<TransactionBody> {
-        for body in self.bodies(suspects).await.ok()?.into_iter().flatten() {
-            if defeats(&body, attempts) && self.prove(body.txid()).await.is_ok() {
+        for body in self.bodies(suspects, Presence::Possible).await.ok()?.into_iter().flatten() {
+            if defeats(&body, attempts) && self.first_final(&[body.txid()]).await.is_some() {
                 return Some(body);
             }
         }
@@ -228,7 +255,11 @@ impl Chain {
     /// Returns the attempt that is proven to be final.
     pub(crate) async fn winner(&self, attempts: &[Transaction]) -> Option<Paid> {
         let txids: Vec<Txid> = attempts.iter().map(Transaction::txid).collect();
-        let (body, proven) = self.prove_all(&txids).await.ok()?.into_iter().flatten().next()?;
+        self.first_final(&txids).await
+    }
+
+    async fn first_final(&self, txids: &[Txid]) -> Option<Paid> {
+        let (body, proven) = self.prove_all(txids, Presence::Possible).await.ok()?.into_iter().flatten().next()?;
         Some(Paid::earlier(body, proven))
     }
 }

@@ -103,7 +103,8 @@ fn build(
     let Pinned { state, chain, .. } = &*reader.pinned();
     let (payment, proof, height) = match (chain.transaction(&txid)?, certified) {
         (Some(stored), _) => {
-            let path = stored.path().ok_or_else(|| RpcError::internal("the block has no such position"))?;
+            let path =
+                chain.merkle_path(&stored).ok_or_else(|| RpcError::internal("the block has no such position"))?;
             (stored.transaction.body.clone(), ReceiptProof::Block(path), Some(stored.height))
         }
         (None, Some((body, certificate))) if certificate.epoch == state.epoch => {

@@ -7,13 +7,14 @@ use super::ledger::published::Published;
 use super::ledger::{headers, memos};
 use super::snapshots::adoption;
 use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, block_repair, prune};
+use arc_swap::ArcSwapOption;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::{Block, CommittedBlock};
 use timecoin_protocol::genesis::Genesis;
-use timecoin_protocol::hash::{BlockHash, MerklePath, Txid, merkle_path};
+use timecoin_protocol::hash::{BlockHash, MerklePath, MerkleTree, Txid};
 use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
 use timecoin_protocol::transaction::{OutPoint, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
@@ -40,10 +41,14 @@ impl StoredTransaction {
     /// the block has no such position.
     #[must_use]
     pub fn path(&self) -> Option<MerklePath> {
+        self.tree().path(usize::try_from(self.position).ok()?)
+    }
+
+    fn tree(&self) -> MerkleTree {
         let Block { coinbase, transactions, .. } = &self.block.block;
         let txids: Vec<Txid> =
             std::iter::once(coinbase.txid()).chain(transactions.iter().map(Transaction::txid)).collect();
-        merkle_path(&txids, usize::try_from(self.position).ok()?)
+        MerkleTree::new(&txids)
     }
 }
 
@@ -59,6 +64,8 @@ pub struct ChainReader {
     /// The ledger of all calls, if this reader is pinned.
     pinned: Option<Arc<Overlay>>,
     skips: Arc<headers::Skips>,
+    /// The tree of the block in which a Merkle path was last looked up.
+    last_tree: Arc<ArcSwapOption<(BlockHash, MerkleTree)>>,
 }
 
 impl ChainReader {
@@ -68,7 +75,7 @@ impl ChainReader {
         lock: Option<Arc<DirectoryLock>>,
     ) -> Result<Self, StoreError> {
         let began_with = StoreFile::Ledger.read(|| published.overlay().base().begin())?;
-        Ok(Self { published, blocks, lock, began_with, pinned: None, skips: Arc::default() })
+        Ok(Self { published, blocks, lock, began_with, pinned: None, skips: Arc::default(), last_tree: Arc::default() })
     }
 
     /// Returns a reader whose calls all see the ledger that this one sees now (P-9).
@@ -80,6 +87,7 @@ impl ChainReader {
             began_with: self.began_with,
             pinned: Some(self.ledger()),
             skips: Arc::clone(&self.skips),
+            last_tree: Arc::clone(&self.last_tree),
         }
     }
 
@@ -298,6 +306,18 @@ impl ChainReader {
         let Some(block) = self.blocks.block(height)? else { return Ok(None) };
         let transaction = transaction_at(&block, position).ok_or_else(missing)?;
         Ok(Some(StoredTransaction { height, position, transaction, block }))
+    }
+
+    /// Returns [`StoredTransaction::path`]. A shop asks for thousands of receipts from one block, so that block's tree
+    /// is kept.
+    pub(crate) fn merkle_path(&self, stored: &StoredTransaction) -> Option<MerklePath> {
+        let block = stored.block.commit.block;
+        let kept = self.last_tree.load_full().filter(|kept| kept.0 == block).unwrap_or_else(|| {
+            let built = Arc::new((block, stored.tree()));
+            self.last_tree.store(Some(Arc::clone(&built)));
+            built
+        });
+        kept.1.path(usize::try_from(stored.position).ok()?)
     }
 
     /// Returns an unspent output.

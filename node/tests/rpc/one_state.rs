@@ -39,7 +39,7 @@ async fn a_payment_that_lingers_in_the_pool_after_its_block_does_not_count_p_9()
     let coins = call(&server, "listunspent", json!([address(2)])).await.unwrap();
     assert_eq!(coins.as_array().unwrap().len(), COINS as usize);
     let history = call(&server, "getaddresshistory", json!([address(2)])).await.unwrap();
-    assert_eq!(history["pool"], json!([]));
+    assert_eq!((&history["pool"], history.get("tip")), (&json!([]), None));
     let details = call(&server, "gettransaction", json!([payments[0].txid()])).await.unwrap();
     assert_eq!((&details["status"], &details["confirmations"]), (&json!("committed"), &json!(1)));
 }
@@ -55,6 +55,8 @@ async fn a_block_in_the_ledger_shows_in_no_answer_before_it_is_announced_p_9() {
     node.checkpoint();
 
     assert_eq!(final_units(&server).await, ALL_UNITS - FEE_UNITS);
+    let history = call(&server, "getaddresshistory", json!({"address": address(2), "total": true})).await.unwrap();
+    assert_eq!([&history["tip"]["height"], &history["tip"]["total"]], [0, ALL_UNITS]);
     for method in ["gettransactionfinality", "gettransaction"] {
         let unknown = call(&server, method, json!([payments[2].txid()])).await.unwrap_err();
         assert_eq!(unknown["data"]["reason"], "unknown-transaction");

@@ -120,7 +120,7 @@ async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
             ("getmempoolentry", _) => json!([pooled]),
             ("gettxout", _) => json!([paid.txid(), 0]),
             ("getrawtransaction", _) => json!([paid.txid(), true]),
-            ("getaddresshistory", _) => json!([address(2)]),
+            ("getaddresshistory", _) => json!({"address": address(2), "total": true}),
             ("selectcoins", _) => json!([[address(3)], LARGE.to_string()]),
             (_, Some("addresses")) => json!([[address(3)]]),
             (_, Some("txid")) => json!([paid.txid()]),

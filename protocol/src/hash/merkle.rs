@@ -52,21 +52,37 @@ pub fn merkle_path(txids: &[Txid], index: usize) -> Option<MerklePath> {
 }
 
 /// Returns the path of leaf `index` in the tree whose leaves have these hashes.
-pub(crate) fn path_among_leaves(mut level: Vec<[u8; 32]>, index: usize) -> Option<MerklePath> {
-    let leaves = level.len();
-    if index >= leaves {
-        return None;
+pub(crate) fn path_among_leaves(leaves: Vec<[u8; 32]>, index: usize) -> Option<MerklePath> {
+    MerkleTree::of_leaves(leaves).path(index)
+}
+
+/// A Merkle tree with all its inner nodes, which yields many paths for the hashing of one.
+#[derive(Clone, Debug)]
+pub struct MerkleTree {
+    /// The hashes of each level, from the leaves to the root.
+    levels: Vec<Vec<[u8; 32]>>,
+}
+
+impl MerkleTree {
+    /// Returns the tree of `txids` (H-3).
+    #[must_use]
+    pub fn new(txids: &[Txid]) -> Self {
+        Self::of_leaves(hash_each(Domain::MerkleLeaf, txids))
     }
-    let mut siblings = Vec::new();
-    let mut at = index;
-    while level.len() > 1 {
-        if let Some(sibling) = level.get(at ^ 1) {
-            siblings.push(Hash(*sibling));
-        }
-        level = level_up(&level);
-        at /= 2;
+
+    fn of_leaves(leaves: Vec<[u8; 32]>) -> Self {
+        let levels = core::iter::successors(Some(leaves), |level| (level.len() > 1).then(|| level_up(level)));
+        Self { levels: levels.collect() }
     }
-    Some(MerklePath { index: u32::try_from(index).ok()?, leaves: u32::try_from(leaves).ok()?, siblings })
+
+    /// Returns the path of leaf `index`, or `None` if there is no such leaf.
+    #[must_use]
+    pub fn path(&self, index: usize) -> Option<MerklePath> {
+        let leaves = self.levels.first().map(Vec::len).filter(|leaves| index < *leaves)?;
+        let siblings = self.levels.iter().enumerate().filter_map(|(depth, level)| level.get((index >> depth) ^ 1));
+        let siblings = siblings.copied().map(Hash).collect();
+        Some(MerklePath { index: u32::try_from(index).ok()?, leaves: u32::try_from(leaves).ok()?, siblings })
+    }
 }
 
 impl MerklePath {

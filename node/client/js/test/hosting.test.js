@@ -48,7 +48,7 @@ test("any web host serves the page from its directory, and a file that fails to 
   const [tab, site] = [await phone(browser), await host()];
   site.missing = "wallet.js";
   await tab.open(net.ready.endpoints.wallet.replace(net.page, site.url));
-  await tab.see(/Loading…\s+This takes long. Check your connection, and reload/, "loading");
+  await tab.see(/Opening your wallet…\s+This takes long. Check your connection, and reload/, "loading");
   site.missing = "pages.wasm";
   await tab.open();
   await tab.see(/Not available\s+A part of this page could not be loaded/, "not-loaded");

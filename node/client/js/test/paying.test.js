@@ -216,3 +216,31 @@ test("a loop gets each payment to a wallet, and again the one that it did not fi
   assert.equal((await fromStart.next()).value.txid, first.txid);
   await fromStart.return();
 });
+
+// Regression test: of 25 calls at once, three finished in 45 s.
+test("25 calls at once all pay within their time limit", async () => {
+  const [{ wallet }, to] = [await net.funded(), await net.address()];
+  const pay = (_, number) => wallet.pay({ id: `payout-${number}`, to, amount: TIME, timeoutMs: 90_000 });
+  await Promise.all(Array.from({ length: 25 }, pay));
+  assert.equal(await net.money(to), 25n * TIME);
+});
+
+test("the time limit covers the wait for another call, and for another client's lock", async () => {
+  let release;
+  let isHeld = true;
+  const rpc = await proxy(net.rpc, async (call, honest) => {
+    if (isHeld && call.method === "listunspent") await new Promise((resolve) => (release = resolve));
+    return honest();
+  });
+  const [{ wallet, storage }, to] = [await net.funded({ rpc }), await net.address()];
+  const other = await (await net.connect({ storage })).openWallet(wallet.phrase());
+  const first = wallet.pay({ id: "first", to, amount: TIME });
+  await until("the first call holds the lock", () => release);
+  for (const payer of [wallet, other]) {
+    await fails(payer.pay({ id: "second", to, amount: TIME, timeoutMs: 200 }), "busy");
+  }
+  isHeld = false;
+  release();
+  await first;
+  assert.equal(await net.money(to), TIME);
+});

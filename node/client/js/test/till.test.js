@@ -79,6 +79,7 @@ test("the Receive screen lists each arrival, and says when it is not watching", 
   for (const count of [1, 2]) {
     await net.cli("send", address, "2.5");
     await tab.see(arrivals(count), "arrivals");
+    assert.equal(await tab.run(() => document.querySelector(".code").nextElementSibling.textContent), address);
   }
   await tab.run(() => {
     const post = fetch;

@@ -197,7 +197,9 @@ impl Host for JavaScript {
     }
 
     fn sleep(&self, duration: Duration) -> Task<'static, ()> {
-        let mut timer = Operation::start("sleep", Value::Null, (duration.as_millis() as u64).into());
+        // A longer timer would fire at once.
+        let milliseconds = i32::try_from(duration.as_millis()).unwrap_or(i32::MAX);
+        let mut timer = Operation::start("sleep", Value::Null, milliseconds.into());
         Box::pin(async move { drop(timer.answer().await) })
     }
 

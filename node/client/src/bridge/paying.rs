@@ -98,6 +98,11 @@ pub(super) async fn pay<const IS_WHOLE: bool>(
         (Error::AlreadyPaid(txid), Some(earlier)) if earlier.rest() > Amount::ZERO => {
             Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() }
         }
+        // An error has no field for warnings, and they may say that an option was not applied.
+        (Error::NotFinal { txid, reason, was_accepted }, _) => {
+            witness.warnings.push(reason);
+            Error::NotFinal { txid, reason: witness.warnings.join("; "), was_accepted }
+        }
         (error, _) => error,
     })?;
     Ok(result(&paid, witness.warnings))

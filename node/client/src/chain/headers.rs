@@ -44,7 +44,7 @@ impl Chain {
         locked(&self.latest).clone()
     }
 
-    pub(super) fn trusted(&self) -> TrustedSet {
+    pub(crate) fn trusted(&self) -> TrustedSet {
         self.latest().map_or_else(|| self.first.clone(), |latest| latest.names())
     }
 
@@ -153,7 +153,8 @@ impl Chain {
     /// Checks the next piece of the node's path to `goal`. Returns the last header that it proves, if any.
     async fn follow_piece(&self, mut trusted: TrustedSet, goal: Height) -> Result<Option<SignedHeader>, Error> {
         let method = "getheaderpath";
-        let piece: Vec<api::SignedHeader> = match self.client.ask(method, json!([trusted.height, goal])).await {
+        let piece: Vec<api::SignedHeader> = match self.client.ask_expecting(method, json!([trusted.height, goal])).await
+        {
             Err(RpcFailure::Refused(_)) => return Ok(None),
             answer => answer?,
         };
@@ -209,7 +210,7 @@ impl Chain {
         let (mut height, mut hash) = (old.height.0, old.hash());
         while height < latest.height.0 {
             let count = HEADERS_PER_CALL.min(latest.height.0 - height);
-            let page: Vec<api::SignedHeader> = self.client.ask(method, json!([height + 1, count])).await?;
+            let page: Vec<api::SignedHeader> = self.client.ask_expecting(method, json!([height + 1, count])).await?;
             for entry in Some(page).filter(|page| !page.is_empty()).ok_or_else(broken)? {
                 let header: Header = decoded(method, &entry.header)?;
                 if header.parent != hash {
@@ -228,14 +229,14 @@ impl Chain {
 
     /// Fetches a header with its commit and validators. Signatures are not checked.
     pub(super) async fn header(&self, height: Height) -> Result<SignedHeader, Error> {
-        let [entry]: [api::SignedHeader; 1] = self.client.ask("getheaders", json!([height, 1])).await?;
+        let [entry]: [api::SignedHeader; 1] = self.client.ask_expecting("getheaders", json!([height, 1])).await?;
         let header: Header = decoded("getheaders", &entry.header)?;
         if header.height != height {
             return Err(self.unproven("it sent another header"));
         }
         let mut next_validators = self.trusted().validators;
         if next_validators.hash() != header.next_validators {
-            let set: api::Validators = self.client.ask("getvalidators", json!([height.next()])).await?;
+            let set: api::Validators = self.client.ask_expecting("getvalidators", json!([height.next()])).await?;
             next_validators = decoded("getvalidators", &set.hex)?;
         }
         Ok(SignedHeader { header, commit: decoded("getheaders", &entry.commit)?, next_validators })

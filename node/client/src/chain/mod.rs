@@ -14,7 +14,7 @@ mod receipts;
 
 pub(crate) use connect::TRUST_FILE;
 pub use connect::Trust;
-pub(crate) use receipts::NO_SHORT;
+pub(crate) use receipts::BAD_PARAMETER;
 
 use crate::account::{Network, network};
 use crate::client::{Answer, View};
@@ -44,6 +44,15 @@ pub(crate) const REPLACED: &str = "it is on another network";
 
 /// A final transaction, and the facts of its proof.
 pub(crate) type Final = (TransactionBody, Proven);
+
+/// The caller's reason to think that nodes have a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// A node has listed it, or the user has named it. A node that lacks it probably lags, so the call is repeated.
+    Expected,
+    /// It may well be unknown, and that answer rules nothing out.
+    Possible,
+}
 
 /// A receipt that was checked on this machine.
 #[derive(Clone, Debug)]
@@ -146,22 +155,32 @@ impl Chain {
         &self,
         method: &'static str,
         txids: &[Txid],
+        presence: Presence,
         params: &(dyn Fn(&Txid) -> Value + Sync),
     ) -> Result<Vec<Answer>, RpcFailure> {
         if txids.is_empty() {
             return Ok(Vec::new());
         }
-        Ok(self.client.batch(txids.iter().map(|txid| (method, params(txid))).collect()).await?.1)
+        let calls = Vec::from_iter(txids.iter().map(|txid| (method, params(txid))));
+        let (_, mut answers) = self.client.batch(calls.clone()).await?;
+        if presence == Presence::Expected {
+            self.client.repeat_unknown(&calls, &mut answers).await?;
+        }
+        Ok(answers)
     }
 
     /// Returns the content of a transaction, which its txid authenticates. It need not be final.
     pub(crate) async fn body(&self, txid: Txid) -> Result<TransactionBody, Error> {
-        self.parse_body(txid, self.client.ask("getrawtransaction", json!([txid])).await?)
+        self.parse_body(txid, self.client.ask_expecting("getrawtransaction", json!([txid])).await?)
     }
 
     /// Asks for the contents of several transactions at once. Returns them in order.
-    pub(crate) async fn bodies(&self, txids: &[Txid]) -> Result<Vec<Result<TransactionBody, Error>>, Error> {
-        let answers = self.ask_about("getrawtransaction", txids, &|txid| json!([txid, false])).await?;
+    pub(crate) async fn bodies(
+        &self,
+        txids: &[Txid],
+        presence: Presence,
+    ) -> Result<Vec<Result<TransactionBody, Error>>, Error> {
+        let answers = self.ask_about("getrawtransaction", txids, presence, &|txid| json!([txid, false])).await?;
         Ok(txids.iter().zip(answers).map(|(txid, answer)| self.parse_body(*txid, answer.parse()?)).collect())
     }
 
@@ -188,7 +207,7 @@ impl Chain {
             return Ok(());
         }
         // Every block has a coinbase, and its receipt leads over blocks that the node has pruned.
-        let block = self.client.call("getblock", json!([height, 1])).await?;
+        let block: Value = self.client.ask_expecting("getblock", json!([height, 1])).await?;
         let coinbase = block.pointer("/tx/0").and_then(crate::json::read);
         self.prove(coinbase.ok_or(RpcFailure::Answer { method: "getblock", what: "the coinbase" })?).await?;
         if height <= self.trusted().height.0 {
@@ -218,12 +237,17 @@ impl Chain {
         Err(RpcFailure::Unreachable { url: self.client.distrust(), why: format!("{REPLACED}, {found}") })
     }
 
+    /// Returns the greatest age of a node's last block with which it does not lag, in milliseconds.
+    pub(crate) const fn tip_age_ms_max(&self) -> u64 {
+        self.genesis.params.block_interval_ms.saturating_mul(4).saturating_add(LAG_MS_MAX)
+    }
+
     /// Fails if a node is behind the network, so that it does not know the latest payments.
-    pub(crate) fn ensure_recent(&self, View { url, info }: &View) -> Result<(), Error> {
-        let age_ms_max = self.genesis.params.block_interval_ms.saturating_mul(4).saturating_add(LAG_MS_MAX);
-        let lags = info.initialblockdownload || self.now_ms().saturating_sub(info.time_ms) > age_ms_max;
+    pub(crate) fn ensure_recent(&self, view: &View) -> Result<(), Error> {
+        let info = &view.info;
+        let lags = info.initialblockdownload || self.now_ms().saturating_sub(info.time_ms) > self.tip_age_ms_max();
         if lags && !is_removed(Safeguard::LaggingNode) {
-            return Err(Error::Behind { url: url.clone(), height: info.blocks.0, time_ms: info.time_ms });
+            return Err(view.behind());
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Fetches and checks receipts: short ones for this client, and whole ones for others (`SPEC.md` T-7).
 
-use super::{Chain, Final, Proof, locked};
+use super::{Chain, Final, Presence, Proof, locked};
 use crate::account::network;
 use crate::client::Answer;
 use crate::{Error, RpcFailure};
@@ -12,8 +12,8 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::{Link, Proven, Receipt};
 use timecoin_protocol::trust::{Checkpoint, SignedHeader};
 
-/// Reason with which nodes up to 0.4.0 refuse the parameter `short`, before they do anything else.
-pub(crate) const NO_SHORT: &str = "bad-parameter";
+/// Reason with which nodes up to 0.4.0 refuse later parameters, such as `short`, before they do anything else.
+pub(crate) const BAD_PARAMETER: &str = "bad-parameter";
 /// Reason with which a node refuses a receipt that no reader would accept.
 const TOO_LONG: &str = "too-long";
 
@@ -25,7 +25,7 @@ impl Chain {
     /// # Errors
     /// The node has no receipt, or [`Error::Unproven`] if its receipt does not prove this payment.
     pub async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<Proof, Error> {
-        let answer = self.client.ask("getreceipt", json!([txid, false, checkpoint])).await;
+        let answer = self.client.ask_expecting("getreceipt", json!([txid, false, checkpoint])).await;
         self.proof_for_others(txid, answer, checkpoint).await
     }
 
@@ -36,9 +36,9 @@ impl Chain {
         checkpoint: Option<u64>,
     ) -> Result<Vec<Answer>, RpcFailure> {
         if self.is_anchored(checkpoint) {
-            self.ask_about("getreceipt", txids, &|txid| json!([txid, false, checkpoint])).await
+            self.ask_about("getreceipt", txids, Presence::Expected, &|txid| json!([txid, false, checkpoint])).await
         } else {
-            self.short_receipts(txids).await
+            self.short_receipts(txids, Presence::Expected).await
         }
     }
 
@@ -104,13 +104,17 @@ impl Chain {
     /// Returns a payment once its finality is proven.
     pub(crate) async fn prove(&self, txid: Txid) -> Result<Final, Error> {
         let missing = RpcFailure::Answer { method: "getreceipt", what: "the receipt" };
-        self.prove_all(&[txid]).await?.pop().ok_or(missing)?
+        self.prove_all(&[txid], Presence::Expected).await?.pop().ok_or(missing)?
     }
 
     /// Asks for the proofs of several payments at once. Returns them in order.
-    pub(crate) async fn prove_all(&self, txids: &[Txid]) -> Result<Vec<Result<Final, Error>>, Error> {
+    pub(crate) async fn prove_all(
+        &self,
+        txids: &[Txid],
+        presence: Presence,
+    ) -> Result<Vec<Result<Final, Error>>, Error> {
         let mut proofs = Vec::new();
-        for (txid, answer) in txids.iter().zip(self.short_receipts(txids).await?) {
+        for (txid, answer) in txids.iter().zip(self.short_receipts(txids, presence).await?) {
             let checked = self.check_answer(*txid, answer.parse(), &mut None).await;
             proofs.push(checked.map(|(receipt, proven)| (receipt.payment, proven)));
         }
@@ -118,10 +122,10 @@ impl Chain {
     }
 
     /// Asks for short receipts, or for whole ones if the node has no others.
-    async fn short_receipts(&self, txids: &[Txid]) -> Result<Vec<Answer>, RpcFailure> {
-        let answers = self.ask_about("getreceipt", txids, &|txid| json!([txid, false, null, true])).await?;
-        if answers.iter().any(|answer| answer.is_refused_as(NO_SHORT)) {
-            return self.ask_about("getreceipt", txids, &|txid| json!([txid, false])).await;
+    async fn short_receipts(&self, txids: &[Txid], presence: Presence) -> Result<Vec<Answer>, RpcFailure> {
+        let answers = self.ask_about("getreceipt", txids, presence, &|txid| json!([txid, false, null, true])).await?;
+        if answers.iter().any(|answer| answer.is_refused_as(BAD_PARAMETER)) {
+            return self.ask_about("getreceipt", txids, presence, &|txid| json!([txid, false])).await;
         }
         Ok(answers)
     }
@@ -137,9 +141,9 @@ impl Chain {
         if matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == TOO_LONG) {
             // The tip is read first. A payment that is in no block after that will be in a later one.
             let tip = network(&self.client).await?.blocks;
-            let status = self.client.call("gettransactionfinality", json!([txid])).await?;
+            let status: Value = self.client.ask_expecting("gettransactionfinality", json!([txid])).await?;
             *checkpoint = Some(status.get("height").and_then(Value::as_u64).unwrap_or(tip));
-            answer = self.client.ask("getreceipt", json!([txid, false, checkpoint])).await;
+            answer = self.client.ask_expecting("getreceipt", json!([txid, false, checkpoint])).await;
         }
         self.check(txid, &answer?.receipt).await
     }

@@ -13,6 +13,7 @@ mod node_args;
 mod offline;
 pub mod output;
 mod paying;
+mod period;
 pub mod program;
 mod receipt;
 mod request;

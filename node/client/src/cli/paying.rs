@@ -29,7 +29,7 @@ pub struct FeeArgs {
     /// Highest fee to sign [default: ten times the fee at 1 unit per byte, and at least 0.1 TIME].
     #[arg(long, value_name = "AMOUNT", value_parser = amount)]
     pub max_fee: Option<Amount>,
-    /// Seconds to wait for finality; 0 waits only until a node accepts.
+    /// Seconds to wait for the wallet's other payments and for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     pub wait: u64,
     /// Pay even though the same request or refund was paid before, or a copy of the wallet has made an

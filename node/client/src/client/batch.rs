@@ -1,6 +1,7 @@
 //! Several calls in one round trip.
 
 use super::{Client, THROTTLE_PAUSE, outcome, request};
+use crate::Error;
 use crate::host::Stopwatch;
 use crate::rpc_failure::{Rejection, RpcFailure};
 use futures::future::try_join_all;
@@ -39,13 +40,18 @@ impl Answer {
         self.result.as_ref().is_err_and(|rejection| rejection.reason() == reason)
     }
 
+    /// Returns one field of the result, if it is there and well-formed.
+    pub(crate) fn field<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        crate::json::read(self.result.as_ref().ok()?.get(name)?)
+    }
+
     pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<T, RpcFailure> {
         crate::json::read(&self.result?).ok_or(RpcFailure::Answer { method: self.method, what: "a field" })
     }
 }
 
-/// The state of the nodes that gave some answers, read just before them. The answers are complete
-/// up to the lowest tip, even if several nodes gave them.
+/// The state of the nodes, read just before some answers. A gateway may have taken those from other nodes, so they
+/// need not be complete up to its tip.
 #[derive(Clone, Debug)]
 pub(crate) struct View {
     /// The node with the lowest tip.
@@ -70,6 +76,11 @@ impl View {
     pub(crate) fn missing_blocks(&self) -> Option<String> {
         let below = self.info.first_block.0;
         (below > 1).then(|| crate::error::missing(below, self.info.gaps.last()))
+    }
+
+    /// Returns the error for an answer that needs later blocks.
+    pub(crate) fn behind(&self) -> Error {
+        Error::Behind { url: self.url.clone(), height: self.info.blocks.0, time_ms: self.info.time_ms }
     }
 
     pub(crate) fn merge(self, other: Self) -> Self {
@@ -107,7 +118,9 @@ impl Client {
                 answers.extend(more);
             }
         }
-        let view = views.into_iter().reduce(View::merge).ok_or(RpcFailure::Answer { method: INFO, what: "a field" })?;
+        let mut view =
+            views.into_iter().reduce(View::merge).ok_or(RpcFailure::Answer { method: INFO, what: "a field" })?;
+        view.info.initialblockdownload |= answers.iter().any(|answer| answer.field("current") == Some(false));
         Ok((view, answers))
     }
 

@@ -4,8 +4,10 @@
 
 mod batch;
 mod clock;
+mod lag;
 
 pub(crate) use batch::{Answer, Call, View};
+pub(crate) use lag::{Backoff, LAG_WAIT};
 
 use crate::Error;
 use crate::host::{Host, Reply, Stopwatch};

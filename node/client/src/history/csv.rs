@@ -7,10 +7,11 @@ use timecoin_protocol::amount::Amount;
 
 /// Returns the final entries of a history as CSV for spreadsheets: oldest first, one row per payee.
 ///
-/// With `decimal_comma`, numbers have a comma and columns are separated by semicolons.
+/// With `decimal_comma`, numbers have a comma and columns are separated by semicolons. Dates are in UTC, and a
+/// payment that is in no block yet has none.
 #[must_use]
 pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
-    let (separator, point) = if decimal_comma { (";", ",") } else { (",", ".") };
+    let (separator, point) = punctuation(decimal_comma);
     let number = |units: Option<i128>| {
         let size = format_time(Amount(units?.unsigned_abs().try_into().ok()?)).replace('.', point);
         Some(if units? < 0 { format!("-{size}") } else { size })
@@ -31,7 +32,7 @@ pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
             balance = balance.zip(amount).map(|(balance, amount)| balance + amount);
             let [amount, fee, balance] =
                 [amount, Some(std::mem::take(&mut fee)), balance].map(|units| number(units).unwrap_or_default());
-            let date = date.as_deref().unwrap_or_default().replace('T', " ").replace('Z', "");
+            let date = date_cell(date.as_deref().unwrap_or_default());
             text += &[
                 date,
                 amount,
@@ -47,6 +48,40 @@ pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
         }
     }
     text
+}
+
+/// Returns the CSV of a period. Its rows stand between the `opening` and the `closing` balance, each of which comes with
+/// its date. A last column names the time zone.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn period_to_csv(
+    entries: &[Entry],
+    opening: (&str, u64),
+    closing: (&str, u64),
+    decimal_comma: bool,
+) -> String {
+    let (separator, point) = punctuation(decimal_comma);
+    let row = |name, (date, units)| {
+        let balance = format_time(Amount(units)).replace('.', point);
+        [&date_cell(date), "0", "0", "", "", name, &balance, ""].join(separator)
+    };
+    let [opening, closing] = [row("opening balance", opening), row("closing balance", closing)];
+    let plain = to_csv(entries, decimal_comma);
+    let mut lines = plain.lines();
+    let mut text = format!("{}{separator}timezone\r\n", lines.next().unwrap_or_default());
+    for line in [opening.as_str()].into_iter().chain(lines).chain([closing.as_str()]) {
+        text.extend([line, separator, "UTC\r\n"]);
+    }
+    text
+}
+
+/// Returns the separator of columns, and the decimal mark.
+const fn punctuation(decimal_comma: bool) -> (&'static str, &'static str) {
+    if decimal_comma { (";", ",") } else { (",", ".") }
+}
+
+/// Turns a date in RFC 3339 into one that spreadsheets recognize.
+fn date_cell(date: &str) -> String {
+    date.replace('T', " ").replace('Z', "")
 }
 
 /// Quotes a stranger's text so that a spreadsheet takes it for neither a formula nor a number.

@@ -1,15 +1,25 @@
 //! The transactions that nodes list for a set of addresses. Nothing here is proven, and each list
 //! says whether it can be complete.
+//!
+//! Behind a gateway, each page may come from another node. So each names its own tip. A list is complete up to the
+//! lowest tip of its first pages, and a later page counts only if its node has reached the block at which it begins.
+//!
+//! Nodes up to 0.4.0 name no tip. Their pages overlap by one entry instead, which a node that lags cannot repeat, and
+//! their lists count as complete only well below the height from a separate call.
 
 use super::{Entry, Extent};
-use crate::client::{Answer, Call, View};
+use crate::chain::BAD_PARAMETER;
+use crate::client::{Backoff, Call, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, RpcFailure};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use timecoin_api::{self as api, History, HistoryEntry, Position};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::Header;
+use timecoin_protocol::hash::{GenesisHash, Txid};
+use timecoin_protocol::validator::Height;
 
 /// Maximum number of transactions that one call asks for.
 const PAGE: usize = 1_000;
@@ -17,6 +27,8 @@ const PAGE: usize = 1_000;
 const FIRST_PAGE: usize = 10;
 /// Maximum number of addresses in one call.
 const ADDRESSES_PER_CALL: usize = 100;
+/// Maximum number of epochs by which progress stays behind a node that names no tip. Nodes keep at least twice as many.
+const MARGIN_EPOCHS_MAX: u64 = 6;
 
 /// The transactions to list.
 #[derive(Clone, Copy)]
@@ -29,6 +41,12 @@ pub(crate) struct Query<'a> {
     pub(crate) memo: &'a [u8],
     /// Size of the first page, if `from` is set.
     pub(crate) first_page: usize,
+    /// The height that a node must have reached, if it names its tip.
+    pub(crate) tip_min: u64,
+    /// Number of the newest transactions in no block that each call asks for. Old nodes list all.
+    pub(crate) pool_limit: Option<usize>,
+    /// Whether [`Tip::total`] is wanted.
+    pub(crate) wants_total: bool,
 }
 
 /// A list of transactions, newest first.
@@ -36,15 +54,28 @@ pub(crate) struct Query<'a> {
 pub(crate) struct Listing {
     pub(crate) entries: Vec<Entry>,
     pub(crate) view: View,
+    /// The block up to which the list is complete. Nodes up to 0.4.0 do not say.
+    pub(crate) tip: Option<Tip>,
     /// The height from which the nodes know all transactions. Nodes up to 0.2.0 do not say.
-    known_from: Option<u64>,
+    pub(super) known_from: Option<u64>,
     /// The time after which they do.
     known_from_ms: Option<u64>,
+}
+
+/// The last block of the state that a page was read from.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(crate) struct Tip {
+    genesis_hash: GenesisHash,
+    pub(crate) height: u64,
+    time_ms: u64,
+    /// The money of the addresses after that block, with bonds.
+    pub(crate) total: Option<u64>,
 }
 
 /// The parameters of `getaddresshistory` that a node understands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Dialect {
+    Tip,
     Memo,
     AddressList,
     OneAddress,
@@ -54,12 +85,68 @@ enum Dialect {
 struct Cursor {
     addresses: Value,
     before: Option<Position>,
+    /// The last transaction of the page before, if this page has to repeat it.
+    overlap: Option<Txid>,
     found: usize,
+}
+
+impl Cursor {
+    fn call(&self, dialect: Dialect, query: &Query<'_>, limit: usize) -> Call {
+        let mut before = self.before;
+        if let Some(before) = before.as_mut().filter(|_| self.overlap.is_some()) {
+            before.position = before.position.saturating_add(1);
+        }
+        let memo = json!((!query.memo.is_empty()).then(|| hex::encode(query.memo)));
+        let wants_total = query.wants_total && before.is_none();
+        let mut params = vec![self.addresses.clone(), json!(limit), json!(before)];
+        match dialect {
+            Dialect::Tip => params.extend([memo, json!(true), json!(wants_total), json!(query.pool_limit)]),
+            Dialect::Memo => params.push(memo),
+            Dialect::AddressList | Dialect::OneAddress => {}
+        }
+        ("getaddresshistory", params.into())
+    }
+
+    /// Returns whether the node of a page has reached the block at which the page should begin.
+    fn is_reached(&self, query: &Query<'_>, page: &History, tip: Option<Tip>) -> bool {
+        let needed = self.before.map_or(query.tip_min, |before| before.height.0);
+        tip.is_none_or(|tip| tip.height >= needed)
+            && self.overlap.is_none_or(|txid| page.transactions.first().is_some_and(|first| first.txid == txid))
+    }
+}
+
+impl Tip {
+    /// Returns the lowest of the first pages' tips, with the total of all addresses there. The `entries` are not merged.
+    fn common(tips: &[Self], entries: &[Entry]) -> Option<Self> {
+        let lowest = *tips.iter().min_by_key(|tip| tip.height)?;
+        let mut total: Option<i128> = tips.iter().map(|tip| tip.total.map(i128::from)).sum();
+        for entry in entries.iter().filter(|entry| entry.height > Some(lowest.height)) {
+            total = total.zip(entry.spent).map(|(sum, spent)| sum + i128::from(spent) - i128::from(entry.received));
+        }
+        Some(Self { total: total.and_then(|total| total.try_into().ok()), ..lowest })
+    }
+
+    /// Returns the state of a page's node, as far as the page shows it.
+    fn view(self, mut view: View) -> View {
+        view.info.genesis_hash = self.genesis_hash;
+        view.info.blocks = Height(self.height);
+        view.info.time_ms = view.info.time_ms.min(self.time_ms);
+        view
+    }
 }
 
 impl<'a> Query<'a> {
     pub(crate) const fn new(owners: &'a [Owner], extent: Extent) -> Self {
-        Self { owners, extent, from: 0, memo: &[], first_page: FIRST_PAGE }
+        Self {
+            owners,
+            extent,
+            from: 0,
+            memo: &[],
+            first_page: FIRST_PAGE,
+            tip_min: 0,
+            pool_limit: None,
+            wants_total: false,
+        }
     }
 
     fn is_recent(&self, entry: &HistoryEntry) -> bool {
@@ -71,9 +158,12 @@ impl<'a> Query<'a> {
 impl Chain {
     /// Returns the transactions that a node lists.
     pub(crate) async fn list(&self, query: Query<'_>) -> Result<Listing, Error> {
-        let mut dialect = if query.memo.is_empty() { Dialect::AddressList } else { Dialect::Memo };
+        let mut dialect = Dialect::Tip;
         loop {
             match (self.list_in(dialect, query).await, dialect) {
+                (Err(Error::Rpc(RpcFailure::Refused(why))), Dialect::Tip) if why.reason() == BAD_PARAMETER => {
+                    dialect = if query.memo.is_empty() { Dialect::AddressList } else { Dialect::Memo };
+                }
                 (Err(Error::Rpc(RpcFailure::Refused(_))), Dialect::Memo) => dialect = Dialect::AddressList,
                 (Err(Error::Rpc(RpcFailure::Refused(_))), Dialect::AddressList) => dialect = Dialect::OneAddress,
                 (listing, _) => return listing,
@@ -87,47 +177,91 @@ impl Chain {
                 [only] => json!(self.address(only)),
                 _ => owners.iter().map(|owner| self.address(owner)).collect(),
             };
-            Cursor { addresses, before: None, found: 0 }
+            Cursor { addresses, before: None, overlap: None, found: 0 }
         };
         let group = if dialect == Dialect::OneAddress { 1 } else { ADDRESSES_PER_CALL };
         let mut cursors: Vec<Cursor> = query.owners.chunks(group).map(cursor).collect();
         let mut limit = match query.extent {
             _ if query.from > 0 => query.first_page,
-            Extent { rewards: true, count, .. } => count.clamp(1, PAGE),
+            Extent { rewards: true, count, .. } => count.clamp(2, PAGE),
             _ => PAGE,
         };
         let mut listing: Option<Listing> = None;
+        let mut tips = Vec::new();
+        let mut backoff = Backoff::new(self.host());
         loop {
-            let call = |Cursor { addresses, before, .. }: &Cursor| -> Call {
-                let mut params = vec![addresses.clone(), json!(limit), json!(before)];
-                params.extend((dialect == Dialect::Memo).then(|| json!(hex::encode(query.memo))));
-                ("getaddresshistory", params.into())
-            };
-            let (view, answers) = self.client().batch(cursors.iter().map(call).collect()).await?;
+            let calls = cursors.iter().map(|cursor| cursor.call(dialect, &query, limit));
+            let (view, answers) = self.client().batch(calls.collect()).await?;
             self.ensure_same_network(&view)?;
             let mut sum = match listing.take() {
                 Some(sum) => Listing { view: sum.view.merge(view), ..sum },
-                None => Listing { entries: Vec::new(), view, known_from: None, known_from_ms: Some(0) },
+                None => Listing { entries: Vec::new(), view, tip: None, known_from: None, known_from_ms: Some(0) },
             };
+            let mut lag = None;
             for (cursor, answer) in std::mem::take(&mut cursors).into_iter().zip(answers) {
-                cursors.extend(self.add_page(&mut sum, query, cursor, answer)?);
+                let tip: Option<Tip> = answer.field("tip").filter(|_| !is_removed(Safeguard::OwnTip));
+                let page: History = answer.parse()?;
+                let source = tip.into_iter().fold(sum.view.clone(), |view, tip| tip.view(view));
+                self.ensure_same_network(&source)?;
+                if !cursor.is_reached(&query, &page, tip) {
+                    lag = Some(source.behind());
+                    cursors.push(cursor);
+                    continue;
+                }
+                backoff = Backoff::new(self.host());
+                tips.extend(tip.filter(|_| cursor.before.is_none()));
+                cursors.extend(self.add_page(&mut sum, query, cursor, page, tip)?);
             }
             if cursors.is_empty() {
-                return Ok(Listing { entries: newest(merge(sum.entries), query.extent.count), ..sum });
+                let tip = Tip::common(&tips, &sum.entries);
+                let view = tip.into_iter().fold(sum.view, |view, tip| tip.view(view));
+                return Ok(Listing { entries: newest(merge(sum.entries), query.extent.count), view, tip, ..sum });
             }
             listing = Some(sum);
-            limit = (limit * 10).min(PAGE);
+            match lag {
+                None => limit = (limit * 10).min(PAGE),
+                Some(_) if backoff.pause().await => {}
+                Some(error) => return Err(error),
+            }
         }
     }
 
+    /// Returns the height up to which a list has all transactions, so that they need never be listed again.
+    pub(crate) fn complete_up_to(&self, listing: &Listing) -> u64 {
+        let height = listing.view.info.blocks.0;
+        if listing.tip.is_some() || is_removed(Safeguard::OwnTip) {
+            return height;
+        }
+        // The height may be that of another node than the list, so the margin is the lag that still counts as healthy.
+        let params = &self.genesis().params;
+        let margin = self.tip_age_ms_max() / params.block_interval_ms.max(1);
+        let margin = margin.min(params.epoch_blocks.saturating_mul(MARGIN_EPOCHS_MAX));
+        if listing.view.info.initialblockdownload { 0 } else { height.saturating_sub(margin) }
+    }
+
     /// Adds a page to a list. Returns the cursor of the next page, if that is of interest.
-    fn add_page(&self, sum: &mut Listing, query: Query<'_>, at: Cursor, page: Answer) -> Result<Option<Cursor>, Error> {
-        let page: History = page.parse()?;
+    fn add_page(
+        &self,
+        sum: &mut Listing,
+        query: Query<'_>,
+        at: Cursor,
+        page: History,
+        tip: Option<Tip>,
+    ) -> Result<Option<Cursor>, Error> {
+        let newest = page.transactions.first().and_then(|entry| entry.status.height);
+        if tip.is_some_and(|tip| newest > Some(Height(tip.height))) {
+            return Err(self.unproven("its history goes beyond its last block"));
+        }
         sum.known_from = sum.known_from.max(page.known_from.map(|height| height.0));
         sum.known_from_ms = sum.known_from_ms.zip(page.known_from_ms).map(|(one, other)| one.max(other));
         let next = page.next.or(page.earlier.flatten()).filter(|next| next.height.0 >= query.from);
         let goes_on = next.is_some() && page.transactions.last().is_none_or(|last| query.is_recent(last));
-        let recent = page.pool.into_iter().chain(page.transactions).filter(|entry| query.is_recent(entry));
+        let is_at_next = |last: &&HistoryEntry| {
+            next.map(|next| (next.height, next.position)) == last.status.height.zip(last.position)
+        };
+        let overlap = page.transactions.last().filter(is_at_next).filter(|_| tip.is_none()).map(|last| last.txid);
+        let in_blocks = page.transactions.into_iter().skip(at.overlap.iter().len());
+        let recent = page.pool.into_iter().chain(in_blocks).filter(|entry| query.is_recent(entry));
         let mut found = at.found;
         for entry in recent.map(Entry::of).filter(|entry| query.extent.rewards || !entry.coinbase) {
             found += 1;
@@ -141,7 +275,7 @@ impl Chain {
         if at.before.is_some() && next >= at.before {
             return Err(self.unproven("its history runs in a circle"));
         }
-        Ok(Some(Cursor { addresses: at.addresses, before: next, found }))
+        Ok(Some(Cursor { addresses: at.addresses, before: next, overlap, found }))
     }
 
     /// Fails unless the node of a list has all blocks from the height `from` on, or all that are

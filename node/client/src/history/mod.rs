@@ -6,14 +6,18 @@ mod csv;
 mod cutoff;
 mod listing;
 mod sightings;
+mod statement;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use csv::period_to_csv;
 pub use csv::to_csv;
 pub(crate) use cutoff::{CLOCK_SLACK_MS, Cutoff, Cutoffs};
 pub(crate) use listing::{Listing, Query};
 pub(crate) use sightings::{Sighting, Sightings};
 
 use crate::account::chain_info;
-use crate::chain::Final;
+use crate::chain::{Final, Presence};
+use crate::client::Backoff;
 use crate::{Chain, Error};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
@@ -21,6 +25,7 @@ use timecoin_api::HistoryEntry;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::receipt::Proven;
 use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 
 /// Number of receipts that are fetched at once.
@@ -79,7 +84,7 @@ pub struct Entry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Booking {
-    /// Date and time in RFC 3339, UTC.
+    /// Date and time of its block in RFC 3339, UTC. It never changes, and is `None` until the history has that block.
     pub date: Option<String>,
     /// Income, or an expense if negative, without the fee.
     pub amount: Option<i64>,
@@ -134,6 +139,7 @@ impl Entry {
         self.net().zip(outside).is_some_and(|(all, outside)| all != outside)
     }
 
+    /// Returns the change of the balance, with the fee.
     fn net(&self) -> Option<i128> {
         Some(i128::from(self.booking.amount?) - i128::from(self.booking.fee))
     }
@@ -187,39 +193,65 @@ impl Chain {
     /// # Errors
     /// The node does not answer, or calls a transaction final without proof.
     pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
-        let first_block = if extent == Extent::ALL { self.first_block().await? } else { 0 };
-        let is_pruned = first_block > 1;
-        // Older entries lie before a gap, so their balances are unknown.
-        let is_counted = |entry: &Entry| entry.is_final() && entry.height.is_none_or(|height| height >= first_block);
-        let before = if is_pruned { Some(self.survey_once(owners).await?.balance.total()) } else { None };
-        let mut entries = self.list(Query::new(owners, extent)).await?.entries;
-        let after = if is_pruned { Some(self.survey_once(owners).await?.balance.total()) } else { None };
+        if extent == Extent::ALL {
+            return Ok(self.statement(Query::new(owners, extent)).await?.entries);
+        }
+        let listed = self.list(Query::new(owners, extent)).await?.entries;
+        self.checked(listed, owners, None).await
+    }
+
+    /// Replaces the node's claims in a list by facts. With `last_block`, only entries that are listed up to there are dated.
+    async fn checked(
+        &self,
+        mut listed: Vec<Entry>,
+        owners: &[Owner],
+        last_block: Option<u64>,
+    ) -> Result<Vec<Entry>, Error> {
+        let mut entries = Vec::new();
         // Oldest first, so that the validators are followed forwards.
-        for part in entries.rchunks_mut(PROOFS_AT_ONCE) {
-            let finals: Vec<Txid> =
-                part.iter().rev().filter(|entry| entry.is_final()).map(|entry| entry.txid).collect();
-            let mut proofs = self.prove_all(&finals).await?.into_iter();
-            for entry in part.iter_mut().rev() {
-                let proof = if entry.is_final() { proofs.next().transpose()? } else { None };
-                self.complete(entry, proof, owners).await?;
+        listed.reverse();
+        for part in listed.chunks(PROOFS_AT_ONCE) {
+            let (finals, others): (Vec<&Entry>, Vec<&Entry>) = part.iter().partition(|entry| entry.is_final());
+            let others: Vec<Txid> = others.iter().map(|entry| entry.txid).collect();
+            let mut proofs = self.prove_listed(&finals).await?.into_iter();
+            let mut bodies = self.bodies(&others, Presence::Expected).await?.into_iter();
+            for mut entry in part.iter().cloned() {
+                let found = match entry.is_final() {
+                    true => proofs.next().map(|(body, proven)| (body, Some(proven))),
+                    // A payment that is not final may have left the pool meanwhile.
+                    false => bodies.next().and_then(Result::ok).map(|body| (body, None)),
+                };
+                let Some((body, proven)) = found else { continue };
+                let is_provisional = last_block.is_some_and(|last| entry.height.is_none_or(|height| height > last));
+                self.complete(&mut entry, &body, proven, owners).await;
+                entry.booking.date.take_if(|_| is_provisional);
+                entries.push(entry);
             }
         }
-        let mut running = match after {
-            _ if extent != Extent::ALL || before != after => None,
-            // Without the old blocks, the opening balance follows from the present one.
-            Some(now) => entries
-                .iter()
-                .filter(|entry| is_counted(entry))
-                .try_fold(i128::from(now), |sum, entry| Some(sum - entry.net()?)),
-            None => {
-                Some(sum(self.genesis().outputs.iter().filter(|output| owners.contains(output.lock.owner()))).into())
-            }
-        };
-        for entry in entries.iter_mut().rev().filter(|entry| is_counted(entry)) {
-            running = running.zip(entry.net()).map(|(sum, net)| sum + net);
-            entry.booking.balance = running.and_then(|sum| sum.try_into().ok());
-        }
+        entries.reverse();
         Ok(entries)
+    }
+
+    /// Proves transactions that a node has listed as final. Returns them in order.
+    ///
+    /// A node that lags proves a payment by its votes although it is in a block. Only the block gives its date, so such a
+    /// proof is asked for again.
+    async fn prove_listed(&self, entries: &[&Entry]) -> Result<Vec<Final>, Error> {
+        let mut proofs: Vec<Option<Final>> = vec![None; entries.len()];
+        let mut backoff = Backoff::new(self.host());
+        loop {
+            let open: Vec<_> = entries.iter().zip(&mut proofs).filter(|(_, proof)| proof.is_none()).collect();
+            let txids: Vec<Txid> = open.iter().map(|(entry, _)| entry.txid).collect();
+            for ((entry, place), proof) in open.into_iter().zip(self.prove_all(&txids, Presence::Expected).await?) {
+                *place = Some(proof?).filter(|(_, proven)| proven.height.is_some() || entry.height.is_none());
+            }
+            if proofs.iter().all(Option::is_some) {
+                return Ok(proofs.into_iter().flatten().collect());
+            }
+            if !backoff.pause().await {
+                return Err(self.unproven("it lists a payment in a block that it does not prove"));
+            }
+        }
     }
 
     /// Returns the height from which on the node has all blocks. Histories are complete from there.
@@ -231,24 +263,24 @@ impl Chain {
     }
 
     /// Replaces the node's claims in an entry by the facts of the transaction.
-    async fn complete(&self, entry: &mut Entry, proof: Option<Final>, owners: &[Owner]) -> Result<(), Error> {
+    async fn complete(&self, entry: &mut Entry, body: &TransactionBody, proven: Option<Proven>, owners: &[Owner]) {
         entry.listed_memo = None;
-        let (body, height) = if let Some((body, proven)) = proof {
+        let height = if let Some(proven) = proven {
             // Without a block, the proof only bounds the date that the node claims.
             let bounded = entry.admitted_ms.unwrap_or(u64::MAX).min(self.now_ms()).max(proven.time_ms);
             entry.admitted_ms = proven.height.is_none().then_some(bounded);
             entry.status = if proven.height.is_some() { "committed" } else { "final" }.to_owned();
-            (body, proven.height.map(|height| (height.0, proven.time_ms)))
+            proven.height.map(|height| (height.0, proven.time_ms))
         } else {
             if !matches!(entry.status.as_str(), "contested" | "prepared") {
                 entry.status = "pending".to_owned();
             }
-            (self.body(entry.txid).await?, None)
+            None
         };
         (entry.height, entry.time_ms) = height.unzip();
         entry.coinbase = body.signers.is_empty();
-        entry.received = paid_to(&body, owners).units();
-        entry.spent = self.spent(&body, owners).await;
+        entry.received = paid_to(body, owners).units();
+        entry.spent = self.spent(body, owners).await;
         let is_sole_payer = !entry.coinbase && entry.spent == body.input_sum().map(Amount::units);
         let fee = body.fee().filter(|_| is_sole_payer).unwrap_or_default().units();
         let (own, foreign): (Vec<&Output>, _) =
@@ -257,15 +289,14 @@ impl Chain {
         let payee =
             |output: &Output| Payee { address: self.address(output.lock.owner()), amount: output.amount.units() };
         entry.booking = Booking {
-            date: entry.time_ms.or(entry.admitted_ms).map(date),
+            date: entry.time_ms.map(date),
             amount: entry.spent.and_then(|spent| (gross - i128::from(spent)).try_into().ok()),
             fee,
             payees: if entry.spent == Some(0) { own } else { foreign }.into_iter().map(payee).collect(),
-            payers: payers(&body).iter().map(|payer| self.address(payer)).collect(),
+            payers: payers(body).iter().map(|payer| self.address(payer)).collect(),
             memo: if entry.coinbase { "validator reward".to_owned() } else { memo_text(&body.memo) },
             balance: None,
         };
-        Ok(())
     }
 
     /// Returns the units that a transaction takes from these owners. Each input's owner has signed.

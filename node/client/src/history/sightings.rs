@@ -1,6 +1,7 @@
 //! Finds the payments with one memo among listed transactions, and proves them.
 
 use super::Entry;
+use crate::chain::Presence;
 use crate::{Chain, Error};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,15 +34,16 @@ impl Sightings {
     /// # Errors
     /// The node calls a transaction final, and does not prove it.
     pub(crate) async fn check(&self, chain: &Chain, entries: Vec<&Entry>, memo: &[u8]) -> Result<Vec<Sighting>, Error> {
-        let txids = |is_wanted: fn(&Entry) -> bool| -> Vec<Txid> {
+        let unknown = |is_wanted: fn(&Entry) -> bool| -> Vec<&Entry> {
             let known = self.known();
             let unknown = entries.iter().rev().filter(|entry| !known.contains_key(&entry.txid));
-            unknown.filter(|entry| is_wanted(entry)).map(|entry| entry.txid).collect()
+            unknown.filter(|entry| is_wanted(entry)).copied().collect()
         };
         // A body is cheaper than a receipt.
-        let unread = txids(|entry| entry.listed_memo.is_none() || !entry.is_final());
+        let unread = unknown(|entry| entry.listed_memo.is_none() || !entry.is_final());
+        let unread: Vec<Txid> = unread.iter().map(|entry| entry.txid).collect();
         let mut found = BTreeMap::new();
-        for (txid, body) in unread.iter().zip(chain.bodies(&unread).await?) {
+        for (txid, body) in unread.iter().zip(chain.bodies(&unread, Presence::Expected).await?) {
             match body {
                 Ok(body) if body.memo != memo => drop(self.known().insert(*txid, None)),
                 Ok(body) => drop(found.insert(*txid, (body, None))),
@@ -49,10 +51,9 @@ impl Sightings {
                 Err(_) => {}
             }
         }
-        let finals = txids(Entry::is_final);
-        for (txid, proof) in finals.iter().zip(chain.prove_all(&finals).await?) {
-            let (body, proven) = proof?;
-            found.insert(*txid, (body, Some(proven)));
+        let finals = unknown(Entry::is_final);
+        for (body, proven) in chain.prove_listed(&finals).await? {
+            found.insert(proven.txid, (body, Some(proven)));
         }
         let mut known = self.known();
         let mut sightings = Vec::new();

@@ -22,7 +22,7 @@ pub use record::Stage;
 
 use crate::chain::from_hex;
 use crate::error::PAID_CONTENT;
-use crate::host::{CLAIM_INTERVAL, Claim, Host};
+use crate::host::{CLAIM_INTERVAL, Claim, Host, Stopwatch};
 use crate::order::digest;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Client, Error, Paid};
@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
@@ -134,10 +135,17 @@ impl Journal {
 
     /// Waits for the lock, and claims the records on which no other process is working.
     pub(crate) async fn lock(&self) -> Result<Open<'_>, Error> {
+        self.lock_within(Duration::MAX).await
+    }
+
+    /// Locks as [`lock`](Self::lock) does, but fails with [`Error::Busy`] after `time_limit`.
+    pub(crate) async fn lock_within(&self, time_limit: Duration) -> Result<Open<'_>, Error> {
+        let watch = Stopwatch::start(self.host());
         let directories = self.directories().await?;
         let (locks, locked) = loop {
             match self.try_lock(&directories).await? {
                 Some(locks) => break locks,
+                None if watch.elapsed() >= time_limit => return Err(Error::Busy),
                 None => self.host().sleep(CLAIM_INTERVAL).await,
             }
         };

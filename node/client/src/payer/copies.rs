@@ -7,6 +7,7 @@ use super::step::{Observer, Run, Step};
 use super::wallet::Wallet;
 use crate::Error;
 use crate::balance::GAP;
+use crate::chain::Presence;
 use crate::history::{Entry, Extent, Listing, Query};
 use crate::journal::{Author, Open, Record};
 use crate::order::{Kind, key_of, keys_paid_by};
@@ -165,7 +166,7 @@ impl Search<'_> {
             doubt => doubt,
         };
         let (finals, pending) = self.unknown_spends(&listing.entries).await?;
-        for proof in chain.prove_all(&finals).await? {
+        for proof in chain.prove_all(&finals, Presence::Expected).await? {
             let (body, proven) = proof?;
             if self.wallet.is_own(&body) {
                 for key in keys_paid_by(&body) {
@@ -179,10 +180,10 @@ impl Search<'_> {
         let tip = listing.view.info.blocks.0;
         // An invented height would hide later blocks for good.
         if (is_worth_saving || !finals.is_empty()) && chain.reach(tip).await.is_ok() {
-            progress.next = progress.next.max(tip.saturating_add(1));
+            progress.next = progress.next.max(chain.complete_up_to(&listing).saturating_add(1));
             chain.host().write(self.wallet.journal.copies_file(), json!(progress).to_string()).await?;
         }
-        let mut bodies = chain.bodies(&pending).await?.into_iter().flatten();
+        let mut bodies = chain.bodies(&pending, Presence::Expected).await?.into_iter().flatten();
         let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
         let mut finals = Vec::new();
         for txid in progress.payments.get(&self.key).cloned().unwrap_or_default() {

@@ -174,6 +174,8 @@ impl Wallet {
             let all = Amount(self.chain.survey_once(&run.owners).await?.balance.spendable);
             return Ok(Break(Step::Scattered(all, SelectionError::TooManyPieces { possible: selection.paid() })));
         }
+        let spare = free.iter().filter(|coin| !selection.coins.contains(coin)).map(|coin| coin.amount);
+        run.takes_last_coins = Amount::checked_sum(spare).is_some_and(|spare| spare <= selection.paid());
         let mut body = self.body(run.order, outputs, &selection)?;
         let limit = run.order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, body.new_outputs()));
         let limit = limit.checked_sub(run.fees).unwrap_or_default();

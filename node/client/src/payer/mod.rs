@@ -5,6 +5,7 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `queue` | the order of calls that run at once |
 //! | `keys`, `wallet` | keys, addresses and money |
 //! | `step` | the state of one call, and its next steps |
 //! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
@@ -20,6 +21,7 @@ mod earlier;
 mod funding;
 mod keys;
 mod prepare;
+mod queue;
 mod run;
 mod step;
 mod unfinished;

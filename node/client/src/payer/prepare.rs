@@ -4,9 +4,11 @@ use super::earlier::{refuse_repeat, warning_of_repeat};
 use super::funding::{is_anchor_busy, reserved};
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
+use crate::chain::Presence;
 use crate::journal::{Open, Record, Stage};
 use crate::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
+use crate::wallet::format_time;
 use crate::{Error, Order, Paid};
 use futures::future::join;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -32,11 +34,10 @@ fn may_repeat(order: &Order, key: &str, record: &Record) -> bool {
 }
 
 impl Wallet {
-    /// Resumes or begins the payment of an order.
-    pub(super) async fn prepare(&self, run: &mut Run<'_>) -> Result<Step, Error> {
+    /// Resumes or begins the payment of an order. The journal is read before the coins, since a payment leaves it only
+    /// after a node knows it.
+    pub(super) async fn prepare(&self, run: &mut Run<'_>, mut open: Open<'_>) -> Result<Step, Error> {
         let (order, key) = (run.order, run.order.key());
-        // The journal is read before the coins: a payment leaves it only after a node knows it.
-        let mut open = self.journal.lock().await?;
         if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
             return Ok(Step::Wait(Error::Busy));
         }
@@ -93,12 +94,19 @@ impl Wallet {
             None => open.begin(&key),
         };
         let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));
+        if attempt.is_none() && (order.fee_rate.is_some() || order.max_fee.is_some()) {
+            let fee = format_time(record.latest().and_then(|sent| sent.body.fee()).unwrap_or_default());
+            run.warnings.push(format!(
+                "an earlier try is under way and keeps its fee of {fee} TIME; this try's fee rate and fee limit do not apply"
+            ));
+        }
         record.assign(order);
         record.facts.salt = run.salt;
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
-        Ok(Step::Send { record, is_repeated, has_others: !open.records.is_empty() })
+        // The coins of running payments are reserved, so this one spends none of them.
+        Ok(Step::Send { record, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
     }
 
     /// Takes the record that the order repeats out of the journal, unless it is paid.
@@ -165,7 +173,7 @@ impl Wallet {
         sent.rotate_left(start);
         let txids: Vec<Txid> =
             sent.iter().take(count).flat_map(|record| record.live()).map(Transaction::txid).collect();
-        for (body, proven) in self.chain.prove_all(&txids).await?.into_iter().flatten() {
+        for (body, proven) in self.chain.prove_all(&txids, Presence::Possible).await?.into_iter().flatten() {
             if let Some(mut record) = open.take(|record| record.is_idle() && record.has(proven.txid)) {
                 self.journal.prove(&mut record, &Paid::earlier(body, proven)).await?;
                 self.journal.remove(record).await?;

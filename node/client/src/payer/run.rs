@@ -1,14 +1,17 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
+use super::queue::Place;
 use super::step::{Observer, Run, Step};
 use super::wallet::Wallet;
 use crate::host::Stopwatch;
-use crate::journal::{Record, Stage};
+use crate::journal::{Open, Record, Stage};
 use crate::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::send::{Settled, defeats, is_cancellation, rejected};
 use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
+use futures::future::{Either, select};
+use std::pin::pin;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
@@ -18,6 +21,10 @@ use timecoin_protocol::transaction::{OutPoint, Transaction, TransactionBody};
 const COINS_INTERVAL: Duration = Duration::from_millis(20);
 /// Longest wait for other payments, for orders that do not wait for their own finality.
 const COINS_WAIT: Duration = Duration::from_secs(10);
+/// Longest wait of such orders for their turn. A program may start thousands at once.
+const TURN_WAIT: Duration = Duration::from_secs(600);
+/// Longest time for which a payment keeps later calls waiting for its change. They may not need it.
+const CHANGE_WAIT: Duration = Duration::from_secs(1);
 
 struct Sending<F>(F);
 
@@ -147,17 +154,29 @@ impl Wallet {
 
     async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
         let watch = Stopwatch::start(self.chain.host());
-        let time_limit = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
+        let mut time_limit = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
         let mut shown = Vec::new();
+        let mut obstacle = Error::Busy;
         loop {
-            let step = Box::pin(self.prepare(run)).await;
+            let turn_limit = if run.order.wait.is_zero() { TURN_WAIT } else { time_limit };
+            let time_left = || turn_limit.saturating_sub(watch.elapsed());
+            let turn = match select(pin!(self.queue.turn()), self.chain.host().sleep(time_left())).await {
+                Either::Left((turn, _)) => turn,
+                Either::Right(_) => return Err(obstacle),
+            };
+            let open = self.journal.lock_within(time_left()).await?;
+            // A wait of zero would mean that no proof is wanted.
+            let wait = run.order.wait.min(time_left().max(Duration::from_millis(1)));
+            // A search, or a question to the user, must not use up the time for finality.
+            let own_work = Stopwatch::start(self.chain.host());
+            let step = Box::pin(self.prepare(run, open)).await;
             for text in run.warnings.drain(..) {
                 if !shown.contains(&text) {
                     observer.warning(&text);
                     shown.push(text);
                 }
             }
-            let obstacle = match step? {
+            obstacle = match step? {
                 Step::Paid(paid) if run.is_draft => return Ok(End::Paid(paid)),
                 Step::Paid(paid) => {
                     observer.paid(&paid);
@@ -171,7 +190,9 @@ impl Wallet {
                     return record.latest().cloned().map(End::Draft).ok_or(Error::Busy);
                 }
                 Step::Send { record, is_repeated, has_others } => {
-                    match Box::pin(self.send(run, record, is_repeated, has_others, observer)).await? {
+                    let turn = run.takes_last_coins.then_some(turn);
+                    let sending = Box::pin(self.send(run, record, is_repeated, has_others, wait, observer));
+                    match self.keeping_turn(turn, sending).await? {
                         Ok(paid) => return Ok(End::Paid(paid)),
                         Err(obstacle) => obstacle,
                     }
@@ -179,10 +200,12 @@ impl Wallet {
                 Step::Search => {
                     run.owners = self.owners().await?;
                     run.is_searched = true;
+                    time_limit = time_limit.saturating_add(own_work.elapsed());
                     continue;
                 }
                 Step::Tell(earlier) if observer.earlier(&earlier) => {
                     run.approved = earlier.paid;
+                    time_limit = time_limit.saturating_add(own_work.elapsed());
                     continue;
                 }
                 Step::Tell(_) => return Err(Error::input("nothing was signed")),
@@ -197,6 +220,17 @@ impl Wallet {
         }
     }
 
+    /// Awaits `sending`, and passes the turn on when that ends or after [`CHANGE_WAIT`].
+    async fn keeping_turn<T>(&self, turn: Option<Place<'_>>, sending: impl Future<Output = T> + Unpin) -> T {
+        match select(sending, self.chain.host().sleep(CHANGE_WAIT)).await {
+            Either::Left((result, _)) => result,
+            Either::Right(((), sending)) => {
+                drop(turn);
+                sending.await
+            }
+        }
+    }
+
     /// Sends a record's latest attempt. The inner error means that the order may be tried afresh.
     async fn send(
         &self,
@@ -204,19 +238,23 @@ impl Wallet {
         mut record: Record,
         is_repeated: bool,
         has_others: bool,
+        wait: Duration,
         observer: &mut impl Observer,
     ) -> Result<Result<Paid, Error>, Error> {
         let order = run.order;
         let transaction = self.signed(record.latest().ok_or(Error::Busy)?, order.validator.as_ref()).await?;
         // Only a proof shows whether an earlier occasion's attempt has succeeded.
-        let wait = if record.is_stale(transaction.txid()) { order.wait.max(COINS_WAIT) } else { order.wait };
+        let wait = if record.is_stale(transaction.txid()) { wait.max(COINS_WAIT) } else { wait };
         observer.sending(&transaction);
         match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {
             Ok(Settled::Paid(mut paid)) => {
                 paid.earlier |= is_repeated;
-                if has_others && paid.proven.is_some() {
+                if has_others
+                    && paid.proven.is_some()
+                    && let Ok(open) = self.journal.lock_within(wait).await
+                {
                     // The payment is made, whether or not this succeeds.
-                    let _ = self.end_defeated(&paid.body).await;
+                    let _ = self.end_defeated(open, &paid.body).await;
                 }
                 Ok(self.conclude(run, record, paid, observer).await?.ok_or(Error::Busy))
             }
@@ -292,8 +330,7 @@ impl Wallet {
     }
 
     /// Ends the records whose coins a final transaction has spent. A cancellation frees their ids.
-    pub(super) async fn end_defeated(&self, winner: &TransactionBody) -> Result<(), Error> {
-        let mut open = self.journal.lock().await?;
+    pub(super) async fn end_defeated(&self, mut open: Open<'_>, winner: &TransactionBody) -> Result<(), Error> {
         let is_defeated =
             |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());
         while let Some(record) = open.take(is_defeated) {

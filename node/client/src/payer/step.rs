@@ -86,6 +86,8 @@ pub(super) struct Run<'a> {
     pub(super) warnings: Vec<String>,
     /// Units that are added to the fee.
     pub(super) salt: u64,
+    /// Whether the last attempt leaves too few free coins for an equal payment.
+    pub(super) takes_last_coins: bool,
 }
 
 /// The next thing to do for an order.
@@ -143,6 +145,7 @@ impl Wallet {
             sightings: Sightings::default(),
             approved: Amount::ZERO,
             warnings: Vec::new(),
+            takes_last_coins: false,
             salt: if order.id.is_some() && !is_removed(Safeguard::Salt) {
                 self.chain.host().random() % SALTS
             } else {

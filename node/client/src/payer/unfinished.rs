@@ -170,7 +170,7 @@ impl Wallet {
                 "a watch-only wallet cannot sign; use --unsigned FILE, or --forget if nobody signed",
             ));
         }
-        let attempts = self.attempts_in_doubt(txid).await?;
+        let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
         let mut spender = None;
         // The first coin may be free although another one of the last attempt is spent.
         for attempt in attempts.iter().rev() {
@@ -189,7 +189,7 @@ impl Wallet {
                 return Err(Error::AlreadyPaid(winner.txid()));
             }
             if defeats(&winner, &attempts) {
-                self.end_defeated(&winner).await?;
+                self.end_defeated(self.journal.lock().await?, &winner).await?;
                 break;
             }
         }
@@ -207,15 +207,15 @@ impl Wallet {
     /// # Errors
     /// As `cancel`.
     pub async fn draft_cancellation(&self, txid: Txid, fee_rate: Option<u64>) -> Result<Draft, Error> {
-        let attempts = self.attempts_in_doubt(txid).await?;
+        let attempts = self.attempts_in_doubt(txid, Duration::MAX).await?;
         let attempt = attempts.last().ok_or_else(|| Error::input(format!("{txid} can never be final as it is")))?;
         Ok(self.draft_of(vec![self.cancellation(attempt, fee_rate).await?]))
     }
 
     /// Returns the attempts of a payment that may still become final.
-    async fn attempts_in_doubt(&self, txid: Txid) -> Result<Vec<Transaction>, Error> {
+    async fn attempts_in_doubt(&self, txid: Txid, lock_wait: Duration) -> Result<Vec<Transaction>, Error> {
         let (attempts, paid) = {
-            let open = self.journal.lock().await?;
+            let open = self.journal.lock_within(lock_wait).await?;
             match open.records.iter().find(|record| record.has(txid)) {
                 Some(record) if record.is_running() => {
                     return Err(Error::input(format!("another process is paying {txid}; stop that first")));
@@ -300,14 +300,14 @@ impl Wallet {
             let paid = match self.chain.submit_one(transaction, wait, observer).await? {
                 Settled::Paid(paid) => paid,
                 Settled::Defeated(winner) => {
-                    self.end_defeated(&winner).await?;
+                    self.end_defeated(self.journal.lock().await?, &winner).await?;
                     let is_same = self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
                     return Err(if is_same { Error::AlreadyPaid(winner.txid()) } else { rejected(txid, &winner) });
                 }
             };
             if paid.proven.is_some() {
                 self.journal.mark_final(txid).await?;
-                self.end_defeated(&paid.body).await?;
+                self.end_defeated(self.journal.lock().await?, &paid.body).await?;
             }
             let record = self.journal.lock().await?.take(is_own);
             all.push(match record {

@@ -1,6 +1,7 @@
 //! The wallet: its keys, addresses and money.
 
 use super::keys::{Keyring, Signer};
+use super::queue::Queue;
 use crate::balance::{ADDRESSES_MAX, Counter, Survey};
 use crate::history::{paid_to, payers};
 use crate::journal::Journal;
@@ -21,6 +22,7 @@ pub struct Wallet {
     pub(super) keys: Keyring,
     pub(super) counter: Counter,
     pub(crate) journal: Journal,
+    pub(super) queue: Queue,
     /// The value of `--keystore`, for the hints about drafts.
     pub(crate) keystore: Option<String>,
     #[cfg(not(target_family = "wasm"))]
@@ -81,6 +83,7 @@ impl Wallet {
             journal: Journal::new(chain.client().clone(), state.to_owned(), chain.network().genesis_hash, home),
             chain,
             keys,
+            queue: Queue::default(),
             keystore: None,
             #[cfg(not(target_family = "wasm"))]
             _temporary: temporary,

@@ -1,5 +1,6 @@
 //! The truth: final transactions, blocks, and receipts that one validator signs.
 
+use super::node::LAG_MS_MAX;
 use super::world::START_MS;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -162,7 +163,12 @@ impl Ledger {
 
     fn make_blocks(&mut self, now_ms: u64) {
         let interval_ms = self.genesis.params.block_interval_ms;
-        for has_payments in [self.finals.last().is_some_and(|last| last.height == IN_POOL), false] {
+        let has_payments = self.finals.last().is_some_and(|last| last.height == IN_POOL);
+        // The block in the middle is the tip of nodes that lag.
+        for (has_payments, now_ms) in [(has_payments, now_ms), (false, now_ms - LAG_MS_MAX), (false, now_ms)]
+            .into_iter()
+            .skip((!has_payments).into())
+        {
             let due_ms = self.blocks.last().unwrap().time_ms + interval_ms;
             if due_ms <= now_ms {
                 self.blocks.push(Block { time_ms: if has_payments { due_ms } else { now_ms }, link: None });

@@ -1,7 +1,8 @@
 //! A deterministic simulator of the wallet's core. A seed decides everything.
 //!
 //! Several processes share one wallet and are killed between any two steps. Answers get lost, days
-//! pass, and nodes restart, lag, prune, throttle, hang or lie. The simulator checks that no order is
+//! pass, and nodes restart, lag, prune, throttle, hang or lie. In half of the seeds, a gateway sends each single call
+//! to a node of its own, with its own lag. The simulator checks that no order is
 //! paid twice, that success means that this order was paid, that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
 //! Each seed then runs [`copies`], in which the wallet has backups and copies.
@@ -23,7 +24,7 @@ mod scenario;
 mod shop;
 mod world;
 
-use crate::safeguard::{ALL, REMOVED};
+use crate::safeguard::{ALL, REMOVED, Safeguard};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -102,6 +103,19 @@ fn each_removed_rule_is_noticed() {
         assert_eq!(scenario::run(seed).violation, None, "seed {seed} fails with {safeguard:?} too");
         eprintln!("{safeguard:?}: seed {seed}: {violation}");
     }
+}
+
+/// Regression test: behind a gateway, the watcher took its height from a separate call.
+#[test]
+#[ignore = "in the full tier"]
+fn a_height_from_another_node_makes_the_watcher_skip_payments() {
+    REMOVED.set(Some(Safeguard::OwnTip));
+    let skips = |seed: &u64| scenario::run(*seed).violation.is_some_and(|text| text.starts_with("the shop has booked"));
+    // Few seeds show it, so the search begins at a known one.
+    let seed = (1_861..1_861 + SEEDS_PER_SAFEGUARD).find(skips).expect("no seed loses a payment");
+    REMOVED.set(None);
+    assert_eq!(scenario::run(seed).violation, None, "seed {seed}");
+    eprintln!("seed {seed} loses a payment");
 }
 
 #[test]

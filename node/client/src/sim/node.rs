@@ -37,6 +37,30 @@ pub struct Node {
     pub inputs_max: usize,
 }
 
+/// Longest lag of a healthy node behind a gateway, in milliseconds.
+pub const LAG_MS_MAX: u64 = 3_000;
+
+/// The node that answers one call.
+#[derive(Clone, Copy)]
+struct Route {
+    at: usize,
+    lag_ms: u64,
+}
+
+impl Route {
+    /// Draws the route of a call to the URL of the node `at`.
+    fn draw(state: &mut State, at: usize) -> Self {
+        if !state.has_gateway {
+            return Self { at, lag_ms: 0 };
+        }
+        let other = state.below(state.nodes.len() as u64) as usize;
+        // Old nodes name no tip, so the manual allows them behind a gateway only while they lag by seconds.
+        let is_eligible = |node: &Node| !node.is_old && !matches!(node.mode, Mode::Down | Mode::Hanging);
+        let at = if is_eligible(&state.nodes[at]) && is_eligible(&state.nodes[other]) { other } else { at };
+        Self { at, lag_ms: if state.one_in(3) { 0 } else { state.below(LAG_MS_MAX + 1) } }
+    }
+}
+
 type Outcome = Result<Value, Value>;
 
 fn refusal(reason: &str) -> Value {
@@ -60,10 +84,12 @@ pub async fn serve(world: &World, at: usize, request: &str) -> Reply {
     let mut responses = Vec::new();
     for call in request.as_array().map_or(std::slice::from_ref(&request), Vec::as_slice) {
         let (method, params) = (call["method"].as_str().unwrap(), &call["params"]);
-        let outcome = answer(world, at, method, params).await;
-        world
-            .state()
-            .trace(|| format!("node {at} {method} {:.60}: {:.90}", params.to_string(), json!(outcome).to_string()));
+        let route = Route::draw(&mut world.state(), at);
+        let Route { at, lag_ms } = route;
+        let outcome = answer(world, route, method, params).await;
+        world.state().trace(|| {
+            format!("node {at} -{lag_ms} {method} {:.60}: {:.90}", params.to_string(), json!(outcome).to_string())
+        });
         let mut response = json!({"id": call["id"]});
         let name = if outcome.is_ok() { "result" } else { "error" };
         response[name] = outcome.unwrap_or_else(|error| error);
@@ -73,19 +99,19 @@ pub async fn serve(world: &World, at: usize, request: &str) -> Reply {
     Reply::new(200, body.unwrap())
 }
 
-async fn answer(world: &World, at: usize, method: &str, params: &Value) -> Outcome {
-    let is_old = world.state().nodes[at].is_old;
+async fn answer(world: &World, route: Route, method: &str, params: &Value) -> Outcome {
+    let is_old = world.state().nodes[route.at].is_old;
     let txid = match method {
-        "sendandwait" if !is_old => match Server::of(&mut world.state(), at).call("sendrawtransaction", params) {
+        "sendandwait" if !is_old => match Server::of(&mut world.state(), route).call("sendrawtransaction", params) {
             Err(error) if error["message"] == "committed" => error["data"]["txid"].clone(),
             sent => sent?,
         },
         "waittransactionfinality" => params[0].clone(),
-        _ => return Server::of(&mut world.state(), at).call(method, params),
+        _ => return Server::of(&mut world.state(), route).call(method, params),
     };
     for _ in 0..=params[1].as_u64().unwrap() / 250 {
         world.sleep_ms(250).await;
-        if let Ok(proof) = Server::of(&mut world.state(), at).call("getreceipt", &json!([txid])) {
+        if let Ok(proof) = Server::of(&mut world.state(), route).call("getreceipt", &json!([txid])) {
             return Ok(json!({"txid": txid, "status": "final", "final": true, "receipt": proof["receipt"]}));
         }
     }
@@ -99,13 +125,27 @@ struct Server<'a> {
     node: Node,
     /// The height up to which it knows the ledger.
     height: u64,
+    /// The date up to which it knows final payments that are above that height, as payments in its pool.
+    pool_ms: u64,
 }
 
 impl<'a> Server<'a> {
-    fn of(state: &'a mut State, at: usize) -> Self {
+    fn of(state: &'a mut State, Route { at, lag_ms }: Route) -> Self {
         state.ledger.advance(state.now_ms());
         let node = state.nodes[at].clone();
-        Self { height: if let Mode::Lagging(height, _) = node.mode { height } else { IN_POOL }, state, at, node }
+        let seen_ms = state.now_ms() - lag_ms;
+        let seen_blocks = state.ledger.blocks.partition_point(|block| block.time_ms <= seen_ms) as u64;
+        let (height, pool_ms) = match node.mode {
+            Mode::Lagging(height, _) => (height, 0),
+            _ if lag_ms == 0 => (IN_POOL, 0),
+            _ => (seen_blocks.max(node.first_block) - 1, seen_ms),
+        };
+        Self { state, at, node, height, pool_ms }
+    }
+
+    /// Returns the height of a known transaction, as this node sees it.
+    const fn height_of(&self, done: &Final) -> u64 {
+        if done.height <= self.height { done.height } else { IN_POOL }
     }
 
     fn lies(&mut self, name: &'static str, rarity: u64) -> bool {
@@ -113,7 +153,9 @@ impl<'a> Server<'a> {
     }
 
     fn finals(&self) -> impl DoubleEndedIterator<Item = &Final> {
-        self.state.ledger.finals.iter().filter(|done| (self.node.first_block..=self.height).contains(&done.height))
+        let known =
+            self.state.ledger.finals.iter().filter(|done| done.height <= self.height || done.time_ms <= self.pool_ms);
+        known.filter(|done| done.height >= self.node.first_block)
     }
 
     fn pending(&self) -> impl Iterator<Item = &Transaction> {
@@ -174,7 +216,10 @@ impl<'a> Server<'a> {
     }
 
     fn block(&mut self, method: &str, height: u64) -> Outcome {
-        if !(self.node.first_block..=self.height.min(self.state.ledger.tip())).contains(&height) {
+        if height > self.height.min(self.state.ledger.tip()) {
+            return Err(refusal("out-of-range"));
+        }
+        if height < self.node.first_block {
             return Err(refusal("unknown-block"));
         }
         let zeros = "0".repeat(64);
@@ -231,8 +276,8 @@ impl<'a> Server<'a> {
         self.coins(owners(address)[0], height).into_iter().map(entry).collect()
     }
 
-    fn history(&self, params: &Value) -> Outcome {
-        if self.node.is_old && (params[0].is_array() || !params[3].is_null()) {
+    fn history(&mut self, params: &Value) -> Outcome {
+        if self.node.is_old && (params[0].is_array() || params.get(3).is_some()) {
             return Err(refusal("bad-parameter"));
         }
         let (owners, memo) = (owners(&params[0]), params[3].as_str().map(|memo| hex::decode(memo).unwrap()));
@@ -251,9 +296,9 @@ impl<'a> Server<'a> {
         let mut page = Vec::new();
         for done in self.finals().rev() {
             let position = self.state.ledger.finals.iter().position(|other| std::ptr::eq(other, done)).unwrap() as u64;
-            let is_due = before.is_none_or(|before| (done.height, position) < before);
+            let is_due = before.is_none_or(|before| (self.height_of(done), position) < before);
             let Some(mut entry) = entry(&done.transaction, "final").filter(|_| is_due) else { continue };
-            if done.height == IN_POOL {
+            if self.height_of(done) == IN_POOL {
                 entry["admitted_ms"] = json!(done.time_ms);
                 pool.push(entry);
             } else if page.len() < params[1].as_u64().unwrap() as usize {
@@ -262,6 +307,7 @@ impl<'a> Server<'a> {
                 page.push(entry);
             }
         }
+        pool.truncate(params[6].as_u64().map_or(usize::MAX, |limit| limit as usize));
         let last = page.last().filter(|_| params[1] == page.len());
         let mut history =
             json!({"next": last.map(|last| json!({"height": last["height"], "position": last["position"]}))});
@@ -271,6 +317,12 @@ impl<'a> Server<'a> {
             history["known_from"] = json!(self.node.first_block);
             history["known_from_ms"] =
                 json!(if before == 0 { 0 } else { self.state.ledger.blocks[before as usize].time_ms });
+            let info = self.info();
+            let height = self.height.min(self.state.ledger.tip());
+            let coins = owners.iter().flat_map(|owner| self.state.ledger.coins_of(*owner, height));
+            let total = (params[5] == true).then(|| coins.map(|coin| coin.amount.units()).sum::<u64>());
+            history["current"] = json!(info["initialblockdownload"] == false);
+            history["tip"] = json!({"genesis_hash": info["genesis_hash"], "height": info["blocks"], "time_ms": info["time_ms"], "total": total});
         }
         Ok(history)
     }
@@ -315,10 +367,10 @@ impl<'a> Server<'a> {
             (self.node.first_block..=tip)
                 .rev()
                 .map(|at| (Ledger::coinbase(at), at))
-                .take(4)
+                .take(12)
                 .find(|(body, _)| body.txid() == txid)
         };
-        let found = found.map(|done| (done.transaction.body.clone(), done.height)).or_else(coinbase);
+        let found = found.map(|done| (done.transaction.body.clone(), self.height_of(done))).or_else(coinbase);
         let (body, height) = found.ok_or(refusal("unknown-receipt"))?;
         Ok(self.state.ledger.receipt(body, height))
     }

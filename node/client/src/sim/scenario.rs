@@ -2,7 +2,7 @@
 
 use super::host::Process;
 use super::ledger::{CUSTOMER, Ledger, TIME, own, pay};
-use super::node::{Mode, Node};
+use super::node::{LAG_MS_MAX, Mode, Node};
 use super::payers::{Books, Kind, REFUNDABLE, Wish};
 use super::shop::{FAR, FAR_UNITS, Shop};
 use super::world::{START_MS, World};
@@ -57,6 +57,8 @@ impl Scenario {
         let node = |_| Node { first_block: 1, is_old: world.one_in(5), inputs_max, ..Node::default() };
         let nodes = (0..=world.below(3)).map(node).collect();
         world.state().nodes = nodes;
+        let has_gateway = world.one_in(2);
+        world.state().has_gateway = has_gateway;
         let shop = Shop::new(world);
         if world.one_in(8) {
             // The watcher's progress stems from an earlier network.
@@ -165,6 +167,7 @@ impl Scenario {
             match world.below(8) {
                 0 => shop.restore().await,
                 1..4 => shop.watch(2_000).await,
+                4 if world.one_in(2) => shop.rush().await,
                 _ => {}
             }
         };
@@ -246,10 +249,11 @@ impl Scenario {
         open.sort_by_key(|wish| wish.kind != Kind::Draft);
         for mut wish in open.into_iter().chain([internal.clone()]) {
             if wish.kind == Kind::Internal {
-                let mut state = self.world.state();
-                let now_ms = state.now_ms();
-                let txid = state.ledger.income(own(0), 50 * TIME, "funds", now_ms);
+                let now_ms = self.world.state().now_ms();
+                let txid = self.world.state().ledger.income(own(0), 50 * TIME, "funds", now_ms);
                 self.shop.expected.borrow_mut().extend(self.shop.follows_wallet.then_some((txid, 50 * TIME)));
+                // A wallet that does not see these funds yet rightly falls back on the coins of its payee.
+                self.world.sleep_ms(2 * LAG_MS_MAX).await;
             }
             let mut tries = 0;
             while !wish.attempt(&self.world, &self.books).await {
@@ -259,6 +263,9 @@ impl Scenario {
             }
         }
         self.shop.ask_status().await;
+        if self.world.one_in(4) {
+            self.shop.export().await;
+        }
         self.check_settled(&internal);
         for duration_ms in [1_000, 3_000, 20_000] {
             if *self.shop.booked.borrow() != *self.shop.expected.borrow() {

@@ -2,10 +2,13 @@
 
 use super::host::Process;
 use super::ledger::{KEYS, TIME, own};
+use super::node::LAG_MS_MAX;
 use super::world::World;
+use crate::history::{Extent, Query, date};
 use crate::wallet::PaymentRequest;
 use crate::watch::{Declined, Incoming, Watcher};
 use crate::{Chain, Error, Invoice, InvoiceState, Trust, Wallet};
+use futures::future::join;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,8 +26,8 @@ pub struct Shop {
     world: World,
     /// Whether the watcher follows both addresses of the wallet, or only the second.
     pub follows_wallet: bool,
-    /// Requests, and whether each was paid.
-    requests: RefCell<Vec<(Invoice, bool)>>,
+    /// Requests, each with the date of its payment.
+    requests: RefCell<Vec<(Invoice, Option<u64>)>>,
     /// The units that the watcher has to report, by transaction.
     pub expected: RefCell<BTreeMap<Txid, u64>>,
     pub booked: RefCell<BTreeMap<Txid, u64>>,
@@ -55,13 +58,17 @@ impl Shop {
         if is_paid {
             self.income(TIME, &invoice.request.reference);
         }
-        self.requests.borrow_mut().push((invoice, is_paid));
+        self.requests.borrow_mut().push((invoice, is_paid.then(|| self.world.state().now_ms())));
     }
 
     /// Asks for the status of some request.
     pub async fn ask_status(&self) {
         let count = self.requests.borrow().len() as u64;
-        let (invoice, is_paid) = self.requests.borrow()[self.world.below(count) as usize].clone();
+        let (invoice, paid_ms) = self.requests.borrow()[self.world.below(count) as usize].clone();
+        let is_paid = paid_ms.is_some();
+        let asked_ms = self.world.state().now_ms();
+        // No client can know of a payment that is still on its way to a healthy node.
+        let is_under_way = self.world.state().has_gateway && paid_ms > Some(asked_ms - LAG_MS_MAX);
         let process = Process::start(&self.world, 1_000);
         let work =
             async { invoice.status(&Chain::connect(process.client(), Trust::default()).await?, Duration::ZERO).await };
@@ -72,7 +79,7 @@ impl Shop {
             Some(Ok(status)) => {
                 let is_true = match status.state {
                     InvoiceState::Paid => is_paid,
-                    InvoiceState::Open => !is_paid,
+                    InvoiceState::Open => !is_paid || is_under_way,
                     InvoiceState::Expired => !is_paid && is_expired,
                     _ => false,
                 };
@@ -83,6 +90,45 @@ impl Shop {
                 let is_calm = state.is_calm;
                 state.check(!is_calm, || format!("no status of {invoice}: {failed:?}"));
             }
+        }
+    }
+
+    /// Lets customers pay in quick succession, while the watcher starts late. A few rushes fill a segment of its progress.
+    pub async fn rush(&self) {
+        let (count, pause_ms) = if self.world.one_in(8) { (36, 1) } else { (12, 600) };
+        let customers = async {
+            for _ in 0..count {
+                self.income(TIME / 100, "rush");
+                self.world.sleep_ms(self.world.below(pause_ms)).await;
+            }
+        };
+        let watcher = async {
+            self.world.sleep_ms(self.world.below(6_000)).await;
+            self.watch(6_000).await;
+        };
+        join(customers, Box::pin(watcher)).await;
+    }
+
+    /// Exports the deposit address's latest payments on a calm day, and compares dates and balance with the ledger.
+    pub async fn export(&self) {
+        self.income(TIME / 100, "during an export");
+        let process = Process::start(&self.world, 1);
+        let owners = [own(1)];
+        let query = Query::new(&owners, Extent { since_ms: self.world.state().now_ms() - 60_000, ..Extent::ALL });
+        let work = async { Chain::connect(process.client(), Trust::default()).await?.statement(query).await };
+        let entries = match process.run(600_000, work).await.unwrap() {
+            Ok(statement) => statement.entries,
+            Err(error) => return self.world.check(false, || format!("no export: {error}")),
+        };
+        let mut state = self.world.state();
+        let mut last_of_blocks = Vec::from_iter(entries.iter().filter(|entry| entry.booking.date.is_some()));
+        last_of_blocks.dedup_by_key(|entry| entry.height);
+        for entry in last_of_blocks {
+            let height = state.ledger.find(entry.txid).unwrap().height;
+            let units = state.ledger.coins_of(own(1), height).map(|coin| coin.amount.units()).sum();
+            let is_true = entry.booking.balance == Some(units)
+                && entry.booking.date == Some(date(state.ledger.blocks[height as usize].time_ms));
+            state.check(is_true, || format!("the export has {entry:?}, but block {height} leaves {units}"));
         }
     }
 

@@ -24,6 +24,8 @@ pub struct State {
     pub common_salt: Option<u64>,
     /// Whether processes and messages are safe.
     pub is_calm: bool,
+    /// Whether each single call goes to a node of its own, with its own lag.
+    pub has_gateway: bool,
     pub files: BTreeMap<PathBuf, String>,
     pub claims: BTreeSet<PathBuf>,
     pub ledger: Ledger,
@@ -86,6 +88,7 @@ impl World {
             chance: timecoin_testkit::mix(seed, 37),
             common_salt: None,
             is_calm: true,
+            has_gateway: false,
             files: BTreeMap::new(),
             claims: BTreeSet::new(),
             ledger,

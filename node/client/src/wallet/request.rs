@@ -24,6 +24,8 @@ const MEMO_BYTES_MAX: usize = RuleSet::NEWEST.limits().memo_bytes_max;
 const SCHEME: &str = "timecoin";
 /// Name of the parameter with the checksum. Without `req-`, wallets that do not know it ignore it.
 const CHECKSUM: &str = "checksum";
+/// Names of all parameters that wallets write.
+const PARAMETERS: [&str; 6] = [CHECKSUM, "amount", "reference", "label", "time", "exp"];
 /// Characters to percent-encode: all except the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -96,10 +98,19 @@ impl PaymentRequest {
         uri.replacen('?', &format!("?{CHECKSUM}={}&", self.checksum()), 1)
     }
 
-    /// Returns whether `link` has this request's checksum, or none.
-    pub(crate) fn fits_checksum_in(&self, link: &str) -> bool {
-        let mut stated = link_parameters(link).filter(|(name, _)| name.eq_ignore_ascii_case(CHECKSUM));
-        stated.all(|(_, checksum)| checksum.eq_ignore_ascii_case(&self.checksum()))
+    /// Returns whether `link` has this request's checksum or none, and is not visibly cut.
+    pub(crate) fn is_intact_in(&self, link: &str) -> bool {
+        let values = |wanted| link_parameters(link).filter(move |(name, _)| name.eq_ignore_ascii_case(wanted));
+        let has = |name| values(name).next().is_some();
+        let is_cut = match link_parameters(link).last() {
+            // Hand-made links may end with a spare `&`, which does no harm once they have their reference.
+            Some(("", "")) => bare(link).contains('?') && (self.reference.is_empty() || has(CHECKSUM)),
+            Some((name, "")) if !bare(link).ends_with('=') => {
+                PARAMETERS.iter().any(|known| known.starts_with(&name.to_ascii_lowercase()))
+            }
+            _ => has(CHECKSUM) && has("time") && !has("exp"),
+        };
+        !is_cut && values(CHECKSUM).all(|(_, checksum)| checksum.eq_ignore_ascii_case(&self.checksum()))
     }
 
     /// Returns the checksum. It covers decoded values, since programs on the way may encode a link differently.
@@ -157,7 +168,7 @@ impl FromStr for PaymentRequest {
     fn from_str(text: &str) -> Result<Self, RequestError> {
         let request = Self::parse_unchecked(text)?;
         // The released error type cannot grow, and this variant says that the link is damaged.
-        if request.fits_checksum_in(text) { Ok(request) } else { Err(RequestError::NotText(CHECKSUM.to_owned())) }
+        if request.is_intact_in(text) { Ok(request) } else { Err(RequestError::NotText(CHECKSUM.to_owned())) }
     }
 }
 
@@ -269,6 +280,18 @@ mod tests {
         assert!(read("?checksum=d7868db8&amount=12.5&reference=order%2017.").is_err());
     }
 
+    /// Regression test: a link that was cut within `?checksum` was paid without its reference.
+    #[test]
+    fn a_link_that_is_visibly_cut_is_refused() {
+        let whole = "?checksum=d7868db8&amount=12.5&reference=order%2017";
+        let late = ["&", "&lab", "&time=17", "&time=17&ex"].map(|end| format!("{whole}{end}"));
+        let early = ["?", "?c", "?CHECKSU", "?checksum", "?amount=1&", "?amount=1&amp;ref", "?amount=1&reference"];
+        for cut in early.into_iter().chain(late.iter().map(String::as_str)) {
+            assert!(read(cut).is_err(), "{cut}");
+        }
+        assert!(read("?amount=1&reference=").is_ok() && read("?amount=1&flag").is_ok());
+    }
+
     #[test]
     fn an_amount_may_begin_with_its_point() {
         assert_eq!(read("?amount=.5").unwrap().amount, Some(Amount(50_000_000)));
@@ -292,9 +315,9 @@ mod tests {
             let request = PaymentRequest { to, network, amount: units.map(Amount), reference, label: "Tea".to_owned() };
             let link = request.link_with_checksum();
             prop_assert_eq!(link.parse(), Ok(request.clone()));
-            for cut in (0..link.len()).filter_map(|length| link[..length].parse::<PaymentRequest>().ok()) {
+            for cut in (link.find('?').unwrap() + 1..link.len()).filter_map(|length| link[..length].parse::<PaymentRequest>().ok()) {
                 let asked = (cut.amount, cut.reference.as_str());
-                prop_assert!(asked == (None, "") || asked == (request.amount, request.reference.as_str()), "{cut}");
+                prop_assert!(asked == (request.amount, request.reference.as_str()), "{cut}");
             }
         }
     }

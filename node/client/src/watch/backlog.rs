@@ -4,7 +4,7 @@ use crate::chain::Proof;
 use crate::client::Answer;
 use crate::history::PROOFS_AT_ONCE;
 use crate::{Chain, Error, RpcFailure};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use timecoin_protocol::hash::Txid;
 
@@ -13,7 +13,7 @@ const PREFETCHED_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The transactions that a pass expects to prove, with unchecked receipts of the next ones.
 pub(super) struct Backlog {
-    txids: Vec<Txid>,
+    txids: VecDeque<Txid>,
     checkpoint: Option<u64>,
     prefetched: BTreeMap<Txid, Answer>,
     /// The host's uptime when the last batch arrived.
@@ -22,7 +22,7 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// Returns a backlog of `txids`, in the order in which they will be proven.
-    pub(super) const fn new(txids: Vec<Txid>, checkpoint: Option<u64>) -> Self {
+    pub(super) const fn new(txids: VecDeque<Txid>, checkpoint: Option<u64>) -> Self {
         Self { txids, checkpoint, prefetched: BTreeMap::new(), fetched_at: Duration::ZERO }
     }
 
@@ -43,8 +43,8 @@ impl Backlog {
     /// Fetches a batch of receipts that begins at `first`, if other transactions follow that one.
     async fn prefetch(&mut self, chain: &Chain, first: Txid) {
         self.prefetched.clear();
-        let next: Vec<Txid> =
-            self.txids.iter().copied().skip_while(|txid| *txid != first).take(PROOFS_AT_ONCE).collect();
+        self.txids.drain(..self.txids.iter().take_while(|txid| **txid != first).count());
+        let next: Vec<Txid> = self.txids.iter().copied().take(PROOFS_AT_ONCE).collect();
         if next.len() < 2 {
             return;
         }

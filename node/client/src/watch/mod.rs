@@ -23,7 +23,7 @@ use crate::{Chain, Client, Error, Trust};
 use delivery::Delivery;
 use futures::FutureExt;
 use futures::future::{Either, select};
-use progress::Progress;
+use progress::{Files, Progress};
 use scan::Scan;
 use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
@@ -45,6 +45,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const QUIET_INTERVAL: Duration = Duration::from_secs(5);
 /// Ratio of the least pause between passes without a subscription to the time of a pass.
 const POLL_PAUSE_FACTOR: u32 = 4;
+/// The warning about a node that names no tip.
+const NO_TIP: &str = "the node is of version 0.4.0 or older, and names no height with its lists. Behind a gateway, such a \
+    node can hide payments for good if it lags by minutes without noticing; upgrade it, or ask one node directly";
 
 /// A final payment to a watched address. Every field comes from the checked receipt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,7 +187,8 @@ impl Watcher {
             .copied()
             .ok_or_else(|| Error::input("there is no address to watch"))?;
         let address = address_text(&first, self.kind);
-        let mut progress = Box::pin(self.begin(&trust, &address, &mut note)).await?;
+        let files = Files { head: self.progress.clone(), segments: state.join("reported") };
+        let mut progress = Box::pin(self.begin(&files, &trust, &address, &mut note)).await?;
         let whole = if self.is_wallet { "the wallet of " } else { "" };
         note(&format!("reporting payments to {whole}{address} from block {} on", progress.from));
         let mut delivery = Delivery::open(host, state.join("refused"), receive, note).await?;
@@ -202,9 +206,15 @@ impl Watcher {
     }
 
     /// Reads or creates the progress file.
-    async fn begin(&self, trust: &Trust, address: &str, note: &mut impl FnMut(&str)) -> Result<Progress, Error> {
+    async fn begin(
+        &self,
+        files: &Files,
+        trust: &Trust,
+        address: &str,
+        note: &mut impl FnMut(&str),
+    ) -> Result<Progress, Error> {
         let host = self.client.host();
-        if let Some(mut progress) = Progress::read(host, &self.progress, address, self.is_wallet).await? {
+        if let Some(mut progress) = Progress::read(host, files, address, self.is_wallet).await? {
             // The caller's own trust file may serve others too, so it says nothing about the progress.
             if progress.genesis.is_none() && self.trust.file.is_none() {
                 progress.genesis = trust.remembered(host).await?.map(|remembered| remembered.genesis);
@@ -216,11 +226,11 @@ impl Watcher {
                 _ => Ok(progress),
             };
         }
-        let progress = match self.from {
-            Some(from) => Progress::new(&self.progress, address, from, self.is_wallet),
+        let mut progress = match self.from {
+            Some(from) => Progress::new(files, address, from, self.is_wallet),
             None => {
                 let chain = self.caught_up(trust, address, note).await?;
-                let mut progress = Progress::new(&self.progress, address, chain.network().blocks + 1, self.is_wallet);
+                let mut progress = Progress::new(files, address, chain.network().blocks + 1, self.is_wallet);
                 progress.genesis = Some(chain.network().genesis_hash);
                 progress
             }
@@ -299,12 +309,23 @@ impl Watcher {
         self.bind(&chain, progress, &mut delivery.note).await?;
         let mut news = if self.is_wallet { None } else { host.subscribe(self.client.node(), address.to_owned()).await };
         let subscribed_at = self.client.node();
+        let mut next_thorough = Duration::ZERO;
+        let mut is_warned = false;
         loop {
-            let (watch, before) = (Stopwatch::start(host), progress.clone());
+            let watch = Stopwatch::start(host);
             let owners = self.addresses.owners().await?;
-            Box::pin(Scan { watcher: self, chain: &chain, progress, delivery }.run(&owners)).await?;
+            // A quick pass misses a payment that became final long after its arrival, until that is in a block.
+            let is_thorough = host.uptime() >= next_thorough;
+            let pass =
+                Box::pin(Scan { watcher: self, chain: &chain, progress, delivery }.run(&owners, is_thorough)).await?;
+            if is_thorough {
+                next_thorough = host.uptime() + QUIET_INTERVAL;
+            }
+            if !pass.has_tip && !std::mem::replace(&mut is_warned, true) {
+                (delivery.note)(NO_TIP);
+            }
             // Only a pass without payments shows what listing costs.
-            let cost = if *progress == before { watch.elapsed() } else { Duration::ZERO };
+            let cost = if pass.has_news { Duration::ZERO } else { watch.elapsed() };
             let Some(events) = news.as_mut().filter(|_| self.client.node() == subscribed_at) else {
                 delivery.retry_until(host.sleep(POLL_INTERVAL.max(cost * POLL_PAUSE_FACTOR))).await?;
                 continue;

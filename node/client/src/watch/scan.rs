@@ -14,6 +14,10 @@ use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 /// Number of blocks without a payment after which progress is saved anyway, since the node may
 /// prune old blocks.
 const QUIET_BLOCKS: u64 = 100;
+/// Number of listed transactions in blocks from which progress passes them at once, so that they are not listed again.
+const RELISTED_MAX: usize = 10;
+/// Number of the pool's newest transactions that a quick pass asks for. It grows until it reaches a reported one.
+const POOL_FIRST: usize = 16;
 
 /// Returns what a transaction pays to each of the `own` addresses, and whether they signed it.
 ///
@@ -43,6 +47,14 @@ fn incomes(body: &TransactionBody, own: &BTreeSet<Owner>) -> (BTreeMap<Owner, Am
     (sums, is_internal)
 }
 
+/// The outcome of a pass.
+pub(super) struct Pass {
+    /// Whether it has handled a new transaction.
+    pub(super) has_news: bool,
+    /// Whether the node has named the tip of its list.
+    pub(super) has_tip: bool,
+}
+
 /// A pass with its network, addresses and receiver.
 pub(super) struct Scan<'a, 'b, R, N> {
     pub(super) watcher: &'a Watcher,
@@ -53,49 +65,76 @@ pub(super) struct Scan<'a, 'b, R, N> {
 
 impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut(&str)> Scan<'_, '_, R, N> {
     /// Lists the transactions of `owners` at the first node that has the blocks from `from` on.
-    async fn list(chain: &Chain, owners: &[Owner], from: u64) -> Result<Listing, Error> {
+    async fn list(&mut self, owners: &[Owner], from: u64, pool_limit: Option<usize>) -> Result<Listing, Error> {
+        let chain = self.chain;
+        // The user may have named a first block that does not exist yet.
+        let tip_min = self.progress.from.saturating_sub(1).min(chain.trusted().height.0);
+        let query = Query { from: from.max(1), tip_min, pool_limit, ..Query::new(owners, Extent::ALL) };
         let ask = || async {
-            let listing = chain.list(Query { from: from.max(1), ..Query::new(owners, Extent::ALL) }).await?;
+            let listing = chain.list(query).await?;
             chain.ensure_complete(&listing, from, 0).await.map(|()| listing)
         };
         chain.client().at_any_node(ask).await
+    }
+
+    /// Lists the transactions since the progress. Unless `is_thorough`, the pool is read only back to a reported payment,
+    /// since a burst would otherwise be listed again for each of its payments.
+    async fn list_new(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Listing, Error> {
+        let mut pool_limit = (!is_thorough).then_some(POOL_FIRST);
+        loop {
+            let listing = self.list(owners, self.progress.from, pool_limit).await?;
+            let last_asked = pool_limit.and_then(|limit| listing.entries.get(limit - 1));
+            let may_hide_news =
+                last_asked.is_some_and(|last| last.height.is_none() && !self.progress.is_reported(&last.txid));
+            if !may_hide_news || listing.tip.is_none() {
+                return Ok(listing);
+            }
+            pool_limit = pool_limit.and_then(|limit| limit.checked_mul(4));
+        }
     }
 
     /// Reports all payments that a node lists.
     ///
     /// # Errors
     /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
-    pub(super) async fn run(&mut self, owners: &[Owner]) -> Result<(), Error> {
+    pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Pass, Error> {
         let (chain, host) = (self.chain, self.chain.host());
         let own: BTreeSet<Owner> = owners.iter().copied().collect();
         self.cover(owners, &own).await?;
-        let listing = Self::list(chain, owners, self.progress.from).await?;
-        let tip = listing.view.info.blocks.0;
+        let mut listing = self.list_new(owners, is_thorough).await?;
         let saved_from = self.progress.from;
+        if listing.tip.is_some_and(|tip| tip.height.saturating_add(1) < saved_from) {
+            // This node's pool has payments of blocks that were passed, and the progress has forgotten them.
+            listing.entries.clear();
+        }
+        let complete = chain.complete_up_to(&listing);
+        let mut pass = Pass { has_news: false, has_tip: listing.tip.is_some() };
         let mut backlog = self.backlog(&listing, |entry| !self.progress.is_reported(&entry.txid));
         for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
             if self.progress.is_reported(&entry.txid) {
                 self.progress.mark(entry.txid, entry.height);
                 continue;
             }
+            pass.has_news = true;
             let (is_delivered, height) = self.report(&mut backlog, entry, &own, &own, self.progress.from).await?;
-            self.progress.mark(entry.txid, height);
-            // The list is complete only up to its tip.
+            self.progress.mark(entry.txid, height.or(entry.height));
             if entry.height == height {
-                self.progress.reach(height.unwrap_or_default().min(tip.saturating_add(1)));
+                self.progress.reach(height.unwrap_or_default().min(complete.saturating_add(1)));
             }
             if is_delivered {
                 self.progress.save(host).await?;
             }
         }
+        let passable = listing.entries.iter().filter(|entry| entry.height.is_some_and(|height| height <= complete));
+        let is_busy = passable.count() >= RELISTED_MAX;
         // At least once per epoch, which also keeps the trusted validators current.
-        if tip >= saved_from.saturating_add(QUIET_BLOCKS.min(chain.genesis().params.epoch_blocks)) {
+        if is_busy || complete >= saved_from.saturating_add(QUIET_BLOCKS.min(chain.genesis().params.epoch_blocks)) {
             // An invented height would make every later start skip payments.
-            chain.reach(tip).await?;
-            self.progress.reach(tip);
+            chain.reach(listing.view.info.blocks.0).await?;
+            self.progress.reach(complete.saturating_add(is_busy.into()));
             self.progress.save(host).await?;
         }
-        chain.ensure_recent(&listing.view)
+        chain.ensure_recent(&listing.view).map(|()| pass)
     }
 
     /// Reports the payments to addresses that have joined the wallet, in blocks that have been passed.
@@ -105,23 +144,18 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             return Ok(());
         }
         if let Some(new) = owners.get(addresses..).filter(|_| addresses > 0) {
-            let listing = match Self::list(self.chain, new, start).await {
+            let listing = match self.list(new, start, None).await {
                 Err(Error::MissingBlocks { below, .. }) if below <= self.progress.from => {
                     let count = new.len();
                     (self.delivery.note)(&format!(
                         "payments to {count} new address(es) below block {below} are unknown"
                     ));
-                    Self::list(self.chain, new, below).await?
+                    self.list(new, below, None).await?
                 }
                 listing => listing?,
             };
             if listing.view.info.blocks.0.saturating_add(1) < self.progress.from {
-                let info = &listing.view.info;
-                return Err(Error::Behind {
-                    url: listing.view.url.clone(),
-                    height: info.blocks.0,
-                    time_ms: info.time_ms,
-                });
+                return Err(listing.view.behind());
             }
             let new = new.iter().copied().collect();
             let mut backlog = self.backlog(&listing, |entry| self.has_passed(entry));

@@ -11,8 +11,13 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, Param, optional, required};
 use crate::rpc::params::{Addresses, HexBytes};
 use crate::rpc::shape;
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeSet;
 use timecoin_api::{AddressBalance, AddressCheck, Balance, BalanceSum, Balances, History, HistoryEntry, Position};
 use timecoin_protocol::address::{AddressError, Owner, address_text, parse_any_address};
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
 pub(super) const ADDRESSES: Param = required("addresses", "string|array", "an address, or a list of up to 100");
@@ -55,6 +60,13 @@ methods![
                 "only transactions with exactly this memo, in hexadecimal and not empty. A page can then be \
                  short or empty before the end: follow `next` until it is null",
             ),
+            optional("tip", "boolean", "true: name the block up to which this answer is complete (default false)"),
+            optional(
+                "total",
+                "boolean",
+                "true: like `tip`, with the addresses' money after that block (default false)"
+            ),
+            optional("pool_limit", "integer", "number of the newest transactions that are in no block (default all)"),
         ],
         result: "a page of the history",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
@@ -149,7 +161,51 @@ fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
     sum_balances(context, &owners_up_to(context, args, "addresses", SUMMED_ADDRESSES_MAX)?)
 }
 
-fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> {
+/// A page of transactions, newest first.
+// The released `History` cannot gain a field.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct HistoryAtTip {
+    #[serde(flatten)]
+    history: History,
+    /// The last block of the state that this page was read from. Only present with `tip` or `total`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tip: Option<Tip>,
+}
+
+/// The last block of a state.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct Tip {
+    /// The hash that identifies the network.
+    genesis_hash: GenesisHash,
+    /// Height of the block.
+    height: Height,
+    /// Time of the block, in milliseconds.
+    time_ms: u64,
+    /// The sum of the addresses' unspent outputs after the block, with bonds. Only present with `total`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total: Option<Amount>,
+}
+
+/// Returns the tip of the pinned state if the call asks for it. A second call could reach another node (P-9).
+fn requested_tip(context: &Context, args: &Args, owners: &BTreeSet<Owner>) -> Result<Option<Tip>, RpcError> {
+    let wants_tip = args.optional("tip")?.unwrap_or(false);
+    let wants_total = args.optional("total")?.unwrap_or(false);
+    let pinned = context.pinned();
+    let mut units = 0_u64;
+    for owner in owners.iter().filter(|_| wants_total) {
+        units = units.saturating_add(pinned.chain.total_of(owner)?.units);
+    }
+    Ok((wants_tip || wants_total).then_some(Tip {
+        genesis_hash: context.view.genesis_hash,
+        height: pinned.state.height,
+        time_ms: pinned.state.time_ms,
+        total: wants_total.then_some(Amount(units)),
+    }))
+}
+
+fn address_history(context: &Context, args: &Args) -> Result<HistoryAtTip, RpcError> {
     let owners = owners(context, args, "address")?.into_iter().collect();
     let blocks = args.count("limit", HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX)?;
     let before = args.optional::<Position>("before")?.map(|before| (before.height, before.position));
@@ -158,10 +214,12 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
         return Err(RpcError::out_of_range("memo", "1 byte or more"));
     }
     let outputs = if context.is_public() { PUBLIC_LOOKUPS_MAX } else { usize::MAX };
-    let page = history_of(context, &owners, memo.as_deref(), before, Extent { blocks, pool: usize::MAX, outputs })?;
+    let pool = args.optional::<u64>("pool_limit")?.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
+    let tip = requested_tip(context, args, &owners)?;
+    let page = history_of(context, &owners, memo.as_deref(), before, Extent { blocks, pool, outputs })?;
     let position = |(height, position)| Position { height, position, _more: () };
     let gaps = Some(shape::gaps(&context.view.chain.gaps())).filter(|gaps| !gaps.is_empty());
-    Ok(History {
+    let history = History {
         pool: page.pool.iter().map(history_entry).collect(),
         transactions: page.blocks.iter().map(history_entry).collect(),
         next: page.next.map(position),
@@ -170,7 +228,8 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
         earlier: gaps.is_some().then(|| page.earlier.map(position)),
         gaps,
         _more: (),
-    })
+    };
+    Ok(HistoryAtTip { history, tip })
 }
 
 fn history_entry(entry: &Entry) -> HistoryEntry {

@@ -1,7 +1,7 @@
 //! The page of an address: its money and its payments.
 
 use super::{Frame, parameter};
-use crate::query::{Entry, Extent, History, Reader, RpcError, balance_of, history_of, status_name};
+use crate::query::{Entry, Extent, History, Reader, RpcError, balance_of, history_of, memo_text, status_name};
 use crate::store::Heights;
 use crate::web::bounds::{BALANCE_OUTPUTS_MAX, HISTORY_OUTPUTS_MAX, PAGE_TRANSACTIONS_MAX};
 use crate::web::live::Subject;
@@ -51,6 +51,7 @@ struct Payment {
     sign: &'static str,
     /// Money that the address gained or lost, if it is known.
     amount: Option<Money>,
+    memo: Option<String>,
 }
 
 pub async fn show(
@@ -122,5 +123,6 @@ fn payment(entry: &Entry) -> Payment {
         (Status::Final(_) | Status::Committed(_), _) => None,
         (status, _) => Some(format!("not final: {}", status_name(status).as_str())),
     };
-    Payment { txid: Id::new(entry.txid), status, time: Moment(entry.time_ms), sign, amount: amount.map(Money) }
+    let memo = memo_text(&entry.memo).filter(|_| entry.position != Some(0)).map(str::to_owned);
+    Payment { txid: Id::new(entry.txid), status, time: Moment(entry.time_ms), sign, amount: amount.map(Money), memo }
 }

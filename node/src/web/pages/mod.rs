@@ -26,6 +26,7 @@ use timecoin_protocol::transaction::{Lock, Output, Transaction};
 
 const STYLE: &[u8] = include_bytes!("../assets/style.css");
 const LIVE: &[u8] = include_bytes!("../assets/live.js");
+const COPY: &[u8] = include_bytes!("../assets/copy.js");
 const RECEIPT: &[u8] = include_bytes!("../assets/receipt.js");
 const ICON: &[u8] = include_bytes!("../assets/icon.svg");
 /// The WebAssembly module that verifies receipts.
@@ -36,7 +37,7 @@ const ROBOTS: &[u8] = b"User-agent: *\nDisallow: /\n";
 
 /// Cache-busting part of the static files' URLs.
 static FILES: LazyLock<String> = LazyLock::new(|| {
-    let files = [STYLE, LIVE, RECEIPT, ICON, VERIFIER, VERIFIER_SCRIPT].concat();
+    let files = [STYLE, LIVE, COPY, RECEIPT, ICON, VERIFIER, VERIFIER_SCRIPT].concat();
     blake3::hash(&files).to_hex().chars().take(8).collect()
 });
 
@@ -55,6 +56,7 @@ pub fn router(site: Arc<Site>) -> Router {
         .route("/search", get(search::show))
         .route("/style.css", file("text/css; charset=utf-8", STYLE))
         .route("/live.js", file("text/javascript; charset=utf-8", LIVE))
+        .route("/copy.js", file("text/javascript; charset=utf-8", COPY))
         .route("/receipt.js", file("text/javascript; charset=utf-8", RECEIPT))
         .route("/verifier.mjs", file("text/javascript; charset=utf-8", VERIFIER_SCRIPT))
         .route("/verifier.wasm", file("application/wasm", VERIFIER))

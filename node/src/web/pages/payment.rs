@@ -1,7 +1,8 @@
 //! The page of a payment: its progress, causes of delay, inputs and outputs.
 
 use super::{Frame, outputs, paid};
-use crate::query::{Progress, Reader, RpcError, memo_text};
+use crate::query::{Progress, Reader, RpcError, duration, memo_text};
+use crate::view::Outcome;
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
 use crate::web::root::Root;
@@ -129,7 +130,7 @@ pub async fn show(
             steps: if is_reward || is_rejected {
                 Vec::new()
             } else {
-                progress.steps.into_iter().map(|step| stage(step, height)).collect()
+                progress.steps.into_iter().map(|step| stage(step, &progress.outcome, height)).collect()
             },
             height,
             body,
@@ -137,7 +138,7 @@ pub async fn show(
     ))
 }
 
-fn stage(step: Step, height: Option<u64>) -> Stage {
+fn stage(step: Step, outcome: &Outcome, height: Option<u64>) -> Stage {
     let name = match step.step.as_str() {
         "received" => "Received",
         "voted" => "Voted for",
@@ -145,9 +146,15 @@ fn stage(step: Step, height: Option<u64>) -> Stage {
         "final" => "Final",
         _ => "In a block",
     };
-    let when = match (step.step.as_str(), step.time_ms, step.after_ms) {
+    // A step has whole milliseconds, which would contradict the verdict above it.
+    let reached_at = match step.step.as_str() {
+        "certified" => outcome.prepared_at,
+        "final" => outcome.final_at,
+        _ => None,
+    };
+    let when = match (step.step.as_str(), step.time_ms, reached_at.zip(outcome.admitted_at)) {
         ("received", Some(at), _) => Moment(at).to_string(),
-        (_, _, Some(after)) => format!("after {after} ms"),
+        (_, _, Some((at, received))) => format!("after {}", duration(at.micros_since(received))),
         _ => String::new(),
     };
     let block = height.filter(|_| step.step == "committed");

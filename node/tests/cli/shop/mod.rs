@@ -5,8 +5,11 @@
 
 mod accounts;
 mod aged;
+mod books;
+mod bursts;
 mod connection;
 mod copies;
+mod gateway;
 mod input;
 mod kills;
 mod lies;
@@ -16,6 +19,7 @@ mod once;
 mod paying;
 mod proxy;
 mod released;
+mod traffic;
 mod trust;
 mod unknown;
 mod watching;

@@ -56,6 +56,14 @@ impl Net {
         Self::with(|_| {})
     }
 
+    /// Returns a network whose first block comes at once, and whose further ones take `interval_ms` each.
+    pub fn with_blocks_of(interval_ms: u64) -> Self {
+        Self::with(|genesis| {
+            genesis.params.block_interval_ms = interval_ms;
+            genesis.time_ms -= 2 * interval_ms;
+        })
+    }
+
     pub fn with(change: impl FnOnce(&mut Genesis)) -> Self {
         let home = tempfile::tempdir().unwrap();
         let init = "init --output net --block-time 100 --epoch-blocks 10 --validators 3";
@@ -76,7 +84,7 @@ impl Net {
         std::fs::write(home.path().join("passphrase"), "correct horse\n").unwrap();
         let mut net = Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home };
         net.restart();
-        net.await_blocks(1);
+        until("the first block", || net.call("getblockcount", json!([])) != 0);
         net
     }
 
@@ -91,8 +99,12 @@ impl Net {
 
     /// Kills the node and starts it again on the same port, with a new cookie.
     pub fn restart(&mut self) {
+        self.restart_with(&[]);
+    }
+
+    pub fn restart_with(&mut self, arguments: &[&str]) {
         self.node = None;
-        let node = Node::start(self.timed(1).env("TIMED_RPC__LISTEN", self.port.address().to_string()));
+        let node = Node::start(self.timed(1).args(arguments).env("TIMED_RPC__LISTEN", self.port.address().to_string()));
         self.peer = node.address().to_owned();
         self.node = Some(node.process);
     }

@@ -137,3 +137,8 @@ fn relay_socket(
 pub fn refusal(reason: &str) -> Value {
     json!({"error": {"code": -26, "message": reason, "data": {"reason": reason}}})
 }
+
+/// Returns whether a node of 0.4.0 would refuse a call for its parameters.
+pub fn asks_for_tip(call: &Value) -> bool {
+    call["method"] == "getaddresshistory" && call["params"].get(4).is_some()
+}

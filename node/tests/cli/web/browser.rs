@@ -141,6 +141,10 @@ const TOO_WIDE: &str = "[...document.querySelectorAll('body *')].filter((part) =
 const SHOWN: &str = "new Promise((resolve) => new MutationObserver(() => resolve(Date.now())).observe(\
     document.getElementById('payments'), {childList: true, subtree: true}))";
 
+/// Taps the page's identifier, and resolves with the text that is handed to the clipboard.
+const COPIED: &str = "new Promise((resolve) => { navigator.clipboard.writeText = async (text) => resolve(text); \
+    document.querySelector('[data-copy]').click(); })";
+
 /// An address that only receives.
 pub const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 
@@ -205,6 +209,15 @@ fn pages_fit_a_telephone_and_show_a_payment_at_once() {
             assert!(scrolled <= width.into(), "/{path} is {scrolled} pixels wide");
         }
     }
+
+    dev.client(&["send", PAYEE, "1", "--memo", "<b>tea</b>"]);
+    browser.open(&format!("{}address/{PAYEE}", dev.web));
+    assert_eq!(browser.evaluate("document.querySelector('.memo').textContent"), "Memo: <b>tea</b>");
+    assert_eq!(browser.evaluate(COPIED), PAYEE);
+    browser.open(&format!("{}payment/{}", dev.web, paid[0]));
+    let text = browser.evaluate("document.body.innerText").as_str().unwrap().to_owned();
+    let took = text.split_once("Final in ").unwrap().1.split_once(':').unwrap().0;
+    assert!(text.contains(&format!("after {took}")), "{text}");
 
     browser.open(&dev.web);
     browser.evaluate(&format!("window.shown = {SHOWN}; 0"));

@@ -9,6 +9,8 @@ import { amount, button, codeOf, el, explain, facts, fill, foreign, hash, time, 
 
 /** Interval between looks at the balance, in milliseconds. */
 const POLL_MS = 2000;
+/** Number of further looks at the history after the balance has changed. A gateway may take it from a node that lags. */
+export const REREADS = 2;
 /** Longest wait for the proof of a payment before the user is told, in milliseconds. */
 export const WAIT_MS = 10_000;
 /** Number of payments that are shown at first, and added at each request for more. */
@@ -128,7 +130,7 @@ export function cancelButton(app, { txid, payees: [payee], memo }, status, onOut
 export async function home(app) {
   const { wallet, signal, settings } = app;
   const limit = app.state.limit ?? ENTRIES;
-  const sum = el("div", { role: "status" }, el("p", "amount", "…"));
+  const sum = el("div", { role: "status" }, el("p", "placeholder", "Checking your balance…"));
   const [notes, list] = [el("div", "stack"), el("div", "stack")];
   const trouble = el("p", { className: "note trouble", role: "alert" });
   const progress = el("p", { className: "soft", role: "status" });
@@ -154,6 +156,7 @@ export async function home(app) {
   );
   const key = await readKey(wallet.phrase());
   let shown = "";
+  let rereads = 0;
 
   await poll(app, async () => {
     try {
@@ -163,7 +166,9 @@ export async function home(app) {
         fill(progress, "Searching further addresses…");
         app.searched().then(() => (key.isSearched = true), () => {}).then(() => fill(progress));
       }
-      if (shown === `${total} ${pending}`) return;
+      const isUnchanged = shown === `${total} ${pending}`;
+      if (isUnchanged && rereads-- <= 0) return;
+      if (!isUnchanged && shown) rereads = REREADS;
       fill(sum, amount(total), pending > 0n && el("p", "soft", `${time(pending)} on the way`));
       const [payments, unfinished, advice, noted] = await Promise.all([
         wallet.history({ limit, signal }),

@@ -3,7 +3,7 @@
 
 import { createRequest } from "./package.js";
 import { copyButtons } from "./controls.js";
-import { backButton, backupAdvice, isIncome, poll } from "./home.js";
+import { backButton, backupAdvice, isIncome, poll, REREADS } from "./home.js";
 import { code, el, explain, fill, foreign, hash, time, timeOfDay, when } from "./page.js";
 
 /** @import { HistoryEntry } from "../../index.d.ts" */
@@ -50,8 +50,8 @@ export async function receive(app) {
     el("p", "soft", "Let the payer point a phone's camera at this code."),
     trouble,
     await code(link),
-    arrivals,
     el("p", "center", hash(wallet.address)),
+    arrivals,
     copyButtons({ address: wallet.address, link }, link),
     el(
       "a",
@@ -81,12 +81,14 @@ export async function receive(app) {
   const notWatching = (/** @type {string} */ why) => fill(trouble, "Not watching: a payment would not show yet. ", why);
   /** @type {bigint | undefined} */
   let shownTotal;
+  let rereads = 0;
   await poll(app, async () => {
     const silence = setTimeout(notWatching, SILENCE_MS, "The node does not answer.");
     try {
       // The history has a receipt for each payment, so it is read only when the balance has changed.
       const { total, current } = await client.balance(wallet.address, { signal });
-      if (total !== shownTotal) {
+      if (shownTotal !== undefined && total !== shownTotal) rereads = REREADS;
+      if (total !== shownTotal || rereads-- > 0) {
         add(await latest(app, known));
         fill(advice, total > 0n && await backupAdvice(app));
         shownTotal = total;

@@ -1,0 +1,192 @@
+//! The period of `time-cli history`, and its opening and closing balances.
+//!
+//! A period includes its start and excludes its end, and a payment has the date of its block. Block times rise (B-5),
+//! so once a block has passed the end, the period can never change.
+
+use crate::client::LAG_WAIT;
+use crate::history::{Entry, Extent, Query, date};
+use crate::host::Stopwatch;
+use crate::text::clean_text;
+use crate::{Chain, Error};
+use clap::Args;
+use std::time::{Duration, UNIX_EPOCH};
+use timecoin_protocol::address::Owner;
+
+/// Interval between looks for the block that ends a period.
+const BLOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A full date. Shorter ones are completed from it.
+const FULL_DATE: &str = "1970-01-01T00:00:00Z";
+
+/// The bounds of a period, in milliseconds since 1970 UTC.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct Period {
+    /// Show all payments from this moment on, with opening and closing balances: 2027-01, 2027-01-31 or
+    /// 2027-01-31T18:00. It is in UTC, unless it ends with an offset, as in 2027-01-01T00:00+01:00.
+    #[arg(long, value_name = "DATE", value_parser = parse_date, conflicts_with = "limit")]
+    since: Option<u64>,
+    /// Show all payments before this moment. January is `--since 2027-01 --until 2027-02`.
+    #[arg(long, value_name = "DATE", value_parser = parse_date, conflicts_with = "limit")]
+    until: Option<u64>,
+}
+
+/// The payments of a period.
+pub(super) struct Books {
+    /// The start, in RFC 3339.
+    pub(super) since: String,
+    /// The first moment that is not covered, in RFC 3339.
+    pub(super) until: String,
+    /// Whether the books end before the period does, since that is not over.
+    pub(super) is_partial: bool,
+    /// Whether the node has named the tip of its list.
+    pub(super) has_tip: bool,
+    pub(super) opening: u64,
+    pub(super) closing: u64,
+    /// The payments, newest first.
+    pub(super) entries: Vec<Entry>,
+}
+
+/// Reads a date that begins with its year. In other orders, day and month could be confused.
+fn parse_date(text: &str) -> Result<u64, &'static str> {
+    let text = clean_text(text).to_uppercase().replace(".000", "");
+    let text = text.trim_end_matches("UTC").trim_end().trim_end_matches('Z');
+    let read = || {
+        let (day, clock) = text.split_once(['T', ' ']).unwrap_or((text, ""));
+        let (clock, offset) = clock.split_at(clock.find(['+', '-']).unwrap_or(clock.len()));
+        let day = &day.replace(['/', '.'], "-");
+        let padded = |text: &str, mark| Vec::from_iter(text.split(mark).map(|part| format!("{part:0>2}"))).join(mark);
+        let start = match clock.trim() {
+            "" => padded(day, "-"),
+            clock => format!("{}T{}", padded(day, "-"), padded(clock, ":")),
+        };
+        let rest = FULL_DATE.get(start.len()..).filter(|rest| rest.starts_with(['-', 'T', ':', 'Z']))?;
+        let local = humantime::parse_rfc3339(&format!("{start}{rest}")).ok()?.duration_since(UNIX_EPOCH).ok()?;
+        Some(local.as_secs().saturating_add_signed(-offset_seconds(offset)?) * 1_000)
+    };
+    read().ok_or("write a valid date with the year first, as 2027-01, 2027-01-31 or 2027-01-31T18:00+01:00")
+}
+
+/// Reads an offset from UTC such as `+01:00` or `-0530`. An empty one is 0.
+fn offset_seconds(text: &str) -> Option<i64> {
+    let Some((sign, digits)) = text.split_at_checked(1) else { return Some(0) };
+    let digits = digits.replace(':', "");
+    let (hours, minutes) = digits.split_at_checked(2).filter(|(_, minutes)| minutes.len() == 2)?;
+    let below = |text: &str, bound| text.parse().ok().filter(|number: &i64| (0..bound).contains(number));
+    let seconds = 3_600 * below(hours, 24)? + 60 * below(minutes, 60)?;
+    Some(if sign == "-" { -seconds } else { seconds })
+}
+
+impl Period {
+    pub(super) const fn is_given(self) -> bool {
+        self.since.is_some() || self.until.is_some()
+    }
+
+    /// Fails if the period is empty.
+    pub(super) fn check(self) -> Result<(), Error> {
+        if self.until.is_some() && self.since >= self.until {
+            return Err(Error::input(
+                "--until must be later than --since. It is the first moment after the period, so give the next day or month",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Reads the books from the present node. A period that is not over ends at the last whole second that has all its
+    /// blocks, so that the next export can begin there.
+    pub(super) async fn books(self, chain: &Chain, owners: &[Owner]) -> Result<Books, Error> {
+        let since_ms = self.since.unwrap_or_default();
+        let now_ms = chain.client().network_time_ms();
+        if since_ms > now_ms {
+            return Err(Error::input(format!("--since lies in the future; it is now {}", date(now_ms))));
+        }
+        let past_end_ms = self.until.filter(|until_ms| *until_ms <= now_ms);
+        let (tip_min, tip_ms) = await_block(chain, past_end_ms.unwrap_or(since_ms)).await?;
+        let until_ms = self.until.unwrap_or(u64::MAX).min(tip_ms / 1_000 * 1_000);
+        let query = Query { tip_min, ..Query::new(owners, Extent { since_ms, ..Extent::ALL }) };
+        let statement = chain.statement(query).await?;
+        chain.ensure_complete(&statement.listing, 0, since_ms.saturating_sub(1)).await?;
+        let has_tip = statement.listing.tip.is_some();
+        let mut entries = statement.entries;
+        entries.retain(|entry| entry.booking.date.is_some() && entry.time_ms < Some(until_ms));
+        let earlier = entries.split_off(entries.partition_point(|entry| entry.time_ms >= Some(since_ms)));
+        let opening = earlier.first().map_or(statement.opening, |entry| entry.booking.balance);
+        let closing = entries.first().map_or(opening, |entry| entry.booking.balance);
+        let (opening, closing) =
+            opening.zip(closing).ok_or_else(|| Error::Limit(why_no_balance(has_tip).to_owned()))?;
+        let since = date(self.since.unwrap_or(chain.genesis().time_ms.min(until_ms)));
+        let is_partial = self.until != Some(until_ms);
+        Ok(Books { since, until: date(until_ms), is_partial, has_tip, opening, closing, entries })
+    }
+}
+
+/// The warning about an export from a node that names no tip.
+pub(super) const NO_TIP: &str = "this node is of version 0.4.0 or older, and names no height with its lists. If a gateway \
+    spreads the calls over several nodes, the balances may be wrong; upgrade them, or ask one directly";
+
+/// Returns the cause of missing balances, with its remedy.
+pub(super) const fn why_no_balance(has_tip: bool) -> &'static str {
+    if has_tip {
+        "some balances are unknown, since this node lacks the old coins that a payment has spent; ask an archive node"
+    } else {
+        "the balances are unknown: a node up to 0.4.0 that lacks old blocks cannot give them while payments arrive. \
+         Upgrade it, or ask an archive node"
+    }
+}
+
+/// Waits for a block that is dated `time_ms` or later. Returns its height and its time.
+async fn await_block(chain: &Chain, time_ms: u64) -> Result<(u64, u64), Error> {
+    let watch = Stopwatch::start(chain.host());
+    let time_limit = Duration::from_millis(chain.block_delay_ms()).saturating_add(LAG_WAIT);
+    let mut is_told = false;
+    loop {
+        let (view, _) = chain.client().batch(Vec::new()).await?;
+        if view.info.time_ms >= time_ms {
+            return Ok((view.info.blocks.0, view.info.time_ms));
+        }
+        if watch.elapsed() >= time_limit {
+            return Err(view.behind());
+        }
+        if !std::mem::replace(&mut is_told, true) {
+            chain.host().notify(&format!("waiting for the first block after {}", date(time_ms)));
+        }
+        chain.host().sleep(BLOCK_POLL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_date_may_be_short_or_have_an_offset() {
+        for text in [
+            "2027",
+            "2027-01",
+            " 2027/1/1\r\n",
+            "2027.01.01",
+            "2027-01-01 0:00 utc",
+            "2027-01-01t00:00:00z",
+            "2027-01-01T00:00:00.000Z",
+            "2027-01-01T01:00+01:00",
+            "2026-12-31 18:30 -0530",
+        ] {
+            assert_eq!(parse_date(text).map(date).as_deref(), Ok("2027-01-01T00:00:00Z"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_doubtful_or_impossible_date_is_refused() {
+        for text in [
+            "",
+            "20",
+            "01/02/2027",
+            "27-01-01",
+            "2027-02-30",
+            "2027-13",
+            "2027-01-01T00:00:00.1000",
+            "2027-01-01 1:00 CET",
+            "é",
+        ] {
+            assert!(parse_date(text).is_err(), "{text}");
+        }
+    }
+}

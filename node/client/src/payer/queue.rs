@@ -1,0 +1,88 @@
+//! Lets the calls on one wallet choose their coins in turn, first come, first served.
+//!
+//! The journal's lock keeps payments apart, and this queue only saves work. Without it, each waiting call would poll that
+//! lock, through the storage queue that the lock's holder needs too, and ask the node for coins that are not there yet.
+
+use futures::channel::oneshot;
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// A fair lock without data.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// The waiting calls, oldest first, or `None` if no call has the turn.
+    waiting: Mutex<Option<VecDeque<oneshot::Sender<()>>>>,
+}
+
+/// A place in the queue. Dropping it passes the turn on, if it has that.
+pub(super) struct Place<'a> {
+    queue: &'a Queue,
+    /// The signal for its turn, until that has come.
+    signal: Option<oneshot::Receiver<()>>,
+}
+
+impl Queue {
+    fn waiting(&self) -> MutexGuard<'_, Option<VecDeque<oneshot::Sender<()>>>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn join(&self) -> Place<'_> {
+        let mut waiting = self.waiting();
+        let signal = waiting.as_mut().map(|others| {
+            let (sender, signal) = oneshot::channel();
+            others.push_back(sender);
+            signal
+        });
+        waiting.get_or_insert_default();
+        Place { queue: self, signal }
+    }
+
+    /// Waits until all earlier calls have had their turn. A dropped future leaves the queue.
+    pub(super) async fn turn(&self) -> Place<'_> {
+        let mut place = self.join();
+        if let Some(signal) = &mut place.signal {
+            let _ = signal.await;
+        }
+        place.signal = None;
+        place
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        // Locked first, so that the turn cannot arrive between the look at the signal and its end.
+        let mut waiting = self.queue.waiting();
+        if self.signal.take().is_some_and(|mut signal| signal.try_recv() == Ok(None)) {
+            return;
+        }
+        while let Some(next) = waiting.as_mut().and_then(VecDeque::pop_front) {
+            if next.send(()).is_ok() {
+                return;
+            }
+        }
+        *waiting = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[test]
+    fn turns_pass_in_order_and_over_calls_that_have_left() {
+        let queue = Queue::default();
+        let holder = queue.turn().now_or_never().unwrap();
+        let mut calls = [(); 4].map(|()| Box::pin(queue.turn()));
+        assert!(calls.iter_mut().all(|call| call.now_or_never().is_none()));
+        let [leaves_early, leaves_with_turn, mut third, mut last] = calls;
+        drop(leaves_early);
+        drop(holder);
+        assert!(third.as_mut().now_or_never().is_none());
+        drop(leaves_with_turn);
+        assert!(last.as_mut().now_or_never().is_none());
+        assert!(third.now_or_never().is_some());
+        assert!(last.now_or_never().is_some());
+        assert!(queue.turn().now_or_never().is_some());
+    }
+}

@@ -1,0 +1,107 @@
+//! Exports: their dates, their periods, and their balances while payments arrive.
+
+use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by};
+use crate::shop::proxy::{asks_for_tip, liar, refusal};
+use crate::shop::traffic::{Customers, PRICE};
+use serde_json::{Value, json};
+use std::time::{Duration, SystemTime};
+use timecoin_harness::until;
+
+/// Waits for the start of the next second, and returns it.
+pub fn next_second() -> String {
+    let text = |time| humantime::format_rfc3339_seconds(time).to_string();
+    let next = text(SystemTime::now() + Duration::from_secs(1));
+    until("the next second", || text(SystemTime::now()) >= next);
+    next
+}
+
+/// Checks that each final entry's balance follows from the one before it, and returns the last.
+#[track_caller]
+pub fn added_up(opening: &Value, entries: &Value) -> i64 {
+    let finals = entries
+        .as_array()
+        .unwrap()
+        .iter()
+        .rev()
+        .filter(|entry| entry["status"] == "final" || entry["status"] == "committed");
+    finals.fold(opening.as_i64().unwrap(), |before, entry| {
+        let after = before + entry["amount"].as_i64().unwrap() - entry["fee"].as_i64().unwrap();
+        assert_eq!(entry["balance"], after, "{entry}");
+        after
+    })
+}
+
+/// Regression test: the date moved once the payment was in a block.
+#[test]
+fn a_payment_has_no_date_before_its_block() {
+    let net = Net::with_blocks_of(600_000);
+    let shop = net.address(SHOP);
+    net.send(ANN, &shop, "2");
+    let export = net.cli(&format!("history {shop} --csv")).ok();
+    assert!(
+        export.out.contains("txid\r\n,2,0,") && export.err.contains("in UTC; 1 final"),
+        "{}{}",
+        export.out,
+        export.err
+    );
+    assert_eq!(net.cli(&format!("history {shop} --json --limit 1")).json()[0]["date"], Value::Null);
+    assert_eq!(net.cli(&format!("history {shop} --json --since 2020")).json()["closing_balance"], 0);
+}
+
+#[test]
+fn consecutive_periods_add_up_also_at_a_node_that_names_no_tip() {
+    let net = Net::new();
+    let rich = net.address(RICH);
+    let mut bounds = vec!["2020-01".to_owned()];
+    for line in [
+        format!("{} send {rich} 7", by(BOB)),
+        "getblockcount".to_owned(),
+        format!("{} bond 1000 --validator-key net/node-2/validator.key", by(RICH)),
+        format!("{} send {} 1.5", by(RICH), net.address(SHOP)),
+    ] {
+        net.cli(&line).ok();
+        net.await_empty_pool();
+        bounds.push(next_second());
+    }
+    let old = liar(&net, |call, honest| if asks_for_tip(call) { refusal("bad-parameter") } else { honest() });
+    let history = |at: usize| format!("history {rich} --since {} --until {}", bounds[at], bounds[at + 1]);
+    let mut balance = json!(1_000_000_000 * TIME);
+    for (at, count) in [1, 0, 1, 1].into_iter().enumerate() {
+        let books = net.cli(&format!("{} --json", history(at))).ok().json();
+        assert_eq!((&books["opening_balance"], books["transactions"].as_array().unwrap().len()), (&balance, count));
+        balance = json!(added_up(&balance, &books["transactions"]));
+        assert_eq!(books["closing_balance"], balance);
+        let at_old = net.cli(&format!("{} --json --rpc {old}", history(at))).ok();
+        assert!(at_old.json() == books && at_old.err.contains("names no height"), "{}{}", at_old.out, at_old.err);
+    }
+    assert_eq!(balance, net.money(&rich) + 1_000 * TIME);
+
+    let csv = net.cli(&format!("{} --csv", history(0))).ok().out;
+    let start = "balance,txid,timezone\r\n2020-01-01 00:00:00,0,0,,,opening balance,1000000000,,UTC\r\n20";
+    assert!(csv.contains(start) && csv.ends_with(",closing balance,1000000007,,UTC\r\n"), "{csv}");
+    let table = net.cli(&history(0)).ok().out;
+    assert!(table.starts_with("closing balance: 1000000007 TIME") && table.contains("DATE (UTC)"), "{table}");
+    let unfinished = net.cli(&format!("history {rich} --until 9000")).ok().err;
+    let rest = net.cli(&format!("--json history {rich} {}", unfinished.split_once("continue with").unwrap().1)).ok();
+    assert_eq!(rest.json()["opening_balance"], balance);
+    net.cli(&format!("history {rich} --since 9000")).fails_with("future");
+    net.cli(&format!("history {rich} --since 2020-01 --until 2020-01")).fails_with("next day or month");
+}
+
+/// Regression test: a payment during the export emptied the column of balances.
+#[test]
+fn a_node_without_old_blocks_exports_balances_while_payments_arrive() {
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    let mut customers = Customers::new(&net);
+    customers.buy(3);
+    let (_late, _port, there) = net.join_late();
+    let line = format!("history {}", net.address(SHOP));
+    for _ in 0..4 {
+        added_up(&json!(3 * PRICE), &customers.buy_during(20, &format!("{line} {there}")));
+    }
+    let export = || net.cli(&format!("--json {line} {there}")).ok().json();
+    until("all are exported", || export()[0]["balance"] == customers.paid.len() as u64 * PRICE);
+    let period = format!("{line} {there} --since 2020");
+    net.cli(&period).fails_with("lacks the blocks below");
+    net.cli(&format!("{period} --rpc {} --cookie {}", net.url(), net.cookie().display())).ok();
+}

@@ -1,0 +1,172 @@
+//! A shop behind a gateway that sends each call to one of three real nodes, which are seconds apart.
+
+use crate::shop::books::{added_up, next_second};
+use crate::shop::net::{ANN, BOB, Net, SHOP, TIME, by};
+use crate::shop::proxy::{asks_for_tip, forward, refusal, respond, serve};
+use crate::shop::traffic::{Customers, PRICE, Till};
+use serde_json::{Value, json};
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, mpsc};
+use std::thread::{sleep, spawn};
+use std::time::{Duration, Instant};
+use timecoin_harness::{Node, Port, heavy, until};
+
+/// Relays connections to `target`, and delays what comes back by the present value of `delay_ms`.
+fn slow_line(target: SocketAddr, delay_ms: Arc<AtomicU64>) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let relay = move |near: TcpStream| -> io::Result<()> {
+        let far = TcpStream::connect(target)?;
+        pump(near.try_clone()?, far.try_clone()?, Arc::default());
+        pump(far, near, Arc::clone(&delay_ms));
+        Ok(())
+    };
+    spawn(move || listener.incoming().flatten().map(relay).for_each(drop));
+    address
+}
+
+fn pump(mut source: TcpStream, mut sink: TcpStream, delay_ms: Arc<AtomicU64>) {
+    let (sender, held) = mpsc::channel();
+    spawn(move || {
+        let mut buffer = [0; 16_384];
+        while let Ok(length @ 1..) = source.read(&mut buffer) {
+            let due = Instant::now() + Duration::from_millis(delay_ms.load(SeqCst));
+            let _ = sender.send((due, buffer[..length].to_vec()));
+        }
+    });
+    spawn(move || {
+        sink.set_nodelay(true)?;
+        for (due, bytes) in held {
+            sleep(due.saturating_duration_since(Instant::now()));
+            sink.write_all(&bytes)?;
+        }
+        sink.shutdown(Shutdown::Write)
+    });
+}
+
+/// A validator, and two nodes that hear it 1.5 and 3 s late.
+struct Cluster {
+    late: [Node; 2],
+    net: Net,
+    _ports: [Port; 2],
+}
+
+impl Cluster {
+    fn start() -> Self {
+        let mut net = Net::with_blocks_of(500);
+        // The validator announces a closed port, so that the others find no way around their lines.
+        let ports = [(); 2].map(|()| Port::reserve());
+        let [listen, closed] = ports.each_ref().map(Port::listen);
+        net.restart_with(&["--listen", &listen, &format!("--set=network.external={closed}")]);
+        let peer = net.call("getnetworkinfo", json!([]))["peer_id"].as_str().unwrap().to_owned();
+        let late = [(2, 1_500), (3, 3_000)].map(|(number, lag_ms)| {
+            let delay_ms = Arc::new(AtomicU64::new(0));
+            let reserved = format!("network.reserved={peer}@{}", slow_line(ports[0].address(), Arc::clone(&delay_ms)));
+            let settings = [
+                &reserved,
+                "network.reserved_only=true",
+                "node.archive=true",
+                "rpc.cookie_file=",
+                "validator.key_file=",
+            ];
+            let node = Node::start(net.timed(number).args(settings.map(|setting| format!("--set={setting}"))));
+            node.await_ready();
+            delay_ms.store(lag_ms, SeqCst);
+            node
+        });
+        until("the last node lags", || net.call("getblockcount", json!([])).as_u64() > Some(late[1].height() + 4));
+        Self { late, net, _ports: ports }
+    }
+
+    /// Serves a gateway that splits batches. `route` returns the position of a call's node, or `None` to refuse it.
+    fn gateway(&self, route: impl Fn(&Value) -> Option<usize> + Send + Sync + 'static) -> String {
+        let [second, third] =
+            self.late.each_ref().map(|node| node.rpc().trim_start_matches("http://").parse().unwrap());
+        let nodes = [self.net.port.address(), second, third];
+        serve(move |stream, head, request| {
+            let answer = |call: &Value| {
+                let mut answer =
+                    route(call).map_or_else(|| Ok(refusal("bad-parameter")), |at| forward(nodes[at], head, call))?;
+                answer["id"] = call["id"].clone();
+                io::Result::Ok(answer)
+            };
+            match &request {
+                Value::Null => respond(stream, 404, &request),
+                Value::Array(calls) => respond(stream, 200, &calls.iter().map(answer).collect::<io::Result<_>>()?),
+                call => respond(stream, 200, &answer(call)?),
+            }
+        })
+    }
+}
+
+/// Regression test: progress passed payments, since the tip came from one node and the list from another.
+#[test]
+fn no_payment_is_skipped_if_only_the_lists_come_from_a_node_that_lags() {
+    let cluster = Cluster::start();
+    let net = &cluster.net;
+    let mut customers = Customers::new(net);
+    until("an epoch, after which progress is due", || cluster.late[1].height() > 11);
+    for is_old in [false, true] {
+        let url = cluster.gateway(move |call| {
+            (!is_old || !asks_for_tip(call)).then_some(if call["method"] == "getaddresshistory" { 2 } else { 0 })
+        });
+        customers.buy(3);
+        net.await_blocks(2);
+        let till = Till::new();
+        let mut watcher = till.watch(net, &url);
+        till.expect(&customers.paid);
+        until("the note about old nodes", || {
+            std::fs::read_to_string(net.path("log")).unwrap().contains("names no height") == is_old
+        });
+        watcher.kill();
+        std::fs::remove_file(net.path("p")).unwrap();
+    }
+}
+
+fn sell_behind_random_routes(payments: usize, exports: usize) {
+    let _permit = heavy();
+    let cluster = Cluster::start();
+    let (net, till) = (&cluster.net, Till::new());
+    let calls = AtomicU64::new(0);
+    let url = cluster.gateway(move |_| Some((timecoin_testkit::mix(calls.fetch_add(1, SeqCst), 90) % 3) as usize));
+    let cli = |line: &str| net.cli(&format!("--json --rpc {url} {line}")).ok().json();
+    let history = format!("history {}", net.address(SHOP));
+    let mut customers = Customers::new(net);
+    let _watcher = till.watch(net, &url);
+    let mut last = json!({"until": "2020", "closing_balance": 0});
+    let mut close_period = |until: &str| {
+        let books = cli(&format!("{history} --since {} {until}", last["until"].as_str().unwrap()));
+        assert_eq!(books["opening_balance"], last["closing_balance"]);
+        assert_eq!(books["closing_balance"], added_up(&books["opening_balance"], &books["transactions"]));
+        last = books;
+    };
+    for _ in 0..exports {
+        added_up(&json!(0), &customers.buy_during(payments / exports, &format!("--rpc {url} {history}")));
+        close_period("");
+    }
+    net.await_empty_pool();
+    close_period(&format!("--until {}", next_second()));
+    assert_eq!(last["closing_balance"], payments as u64 * PRICE);
+
+    // Each of these needs what a node has only just learned.
+    for round in 1..=3 {
+        let txid = cli(&format!("{} send {} {round}", by(ANN), net.address(BOB)))["txid"].take();
+        cli(&format!("receipt {}", txid.as_str().unwrap()));
+    }
+    assert_eq!(net.money(&net.address(BOB)), 306 * TIME);
+    cluster.late[1].await_blocks(8);
+    till.expect(&customers.paid);
+}
+
+#[test]
+fn each_payment_is_reported_once_and_the_books_add_up() {
+    sell_behind_random_routes(120, 4);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn each_of_1000_payments_is_reported_once_and_40_exports_add_up() {
+    sell_behind_random_routes(1_000, 40);
+}
