@@ -23,3 +23,11 @@ fn the_faults_of_the_first_seeds_violate_nothing() {
         assert!(report.by_votes + report.by_block > 0, "seed {seed}: {report}");
     }
 }
+
+/// Regression test: the path of a snapshot relied on late signatures that its block lacked, so no node accepted it.
+#[test]
+#[ignore = "in the full tier"]
+fn a_snapshot_proves_its_block_after_the_validators_have_changed_d_20() {
+    let (_, sets) = run_with_sets(&Scenario::from_seed(2_456), &Accidents::from_seed(2_456), None).unwrap();
+    assert!(sets.snapshots > 0);
+}

@@ -290,10 +290,13 @@ fn write(
     stopped: &AtomicBool,
 ) -> Result<Summary, SnapshotError> {
     let state = undo.as_ref().map_or_else(|| ledger.state(), |undo| &undo.state);
-    let last = block(state.height)?.ok_or(SnapshotError::NoBlock)?;
+    let mut last = block(state.height)?.ok_or(SnapshotError::NoBlock)?;
     let first = TrustedSet::of_genesis(genesis);
     let mut path = headers::path_to(state.height, &first, None, ledger, block)?;
-    path.pop(); // the block's own header
+    // The block itself ends the path. The skip to it may need the late signatures that its child has added.
+    if let Some(own) = path.pop().filter(|own| own.commit != last.commit) {
+        Arc::make_mut(&mut last).commit = own.commit;
+    }
     let handover = Handover::new(last, state, path)?;
     match &undo {
         Some(undo) => write_snapshot(StoreFile::Ledger.read(|| undo.outputs(ledger.base()))?, handover, file, stopped)?,
