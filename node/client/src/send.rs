@@ -185,6 +185,10 @@ impl Chain {
     /// Returns the node's main reason why a payment is not final: a word for programs, and a text with the remedy.
     async fn cause_of_delay(&self, txid: Txid) -> Option<(String, String)> {
         let explanation = self.client().call("explaintransaction", json!([txid])).await.ok()?;
+        // The advice for a rejected payment is to build another, which only a proof makes safe.
+        if explanation.get("status")? == "rejected" {
+            return None;
+        }
         let field = |name| explanation.pointer("/causes/0")?.get(name)?.as_str().map(printable);
         let (kind, text, hint) = (field("reason")?, field("text")?, field("hint")?);
         // A second attempt with a higher fee would be a double spend, which may itself have to wait for a block.

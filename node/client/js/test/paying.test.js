@@ -244,3 +244,17 @@ test("the time limit covers the wait for another call, and for another client's 
   await first;
   assert.equal(await net.money(to), TIME);
 });
+
+// Regression test: each call searched all 10,000 addresses, and none heeded its time limit meanwhile.
+test("calls at once share the first search of a restored wallet", async () => {
+  let release;
+  const held = new Promise((resolve) => (release = resolve));
+  const rpc = await proxy(net.rpc, (call, honest) => call.method === "sumbalances" ? held.then(honest) : honest());
+  const restored = await (await net.connect({ rpc })).openWallet((await net.funded()).wallet.phrase());
+  const stop = new AbortController();
+  const first = restored.pay({ id: "first", to: PAYEE, amount: TIME, signal: stop.signal });
+  await fails(restored.pay({ id: "second", to: PAYEE, amount: TIME, timeoutMs: 200 }), "busy");
+  stop.abort();
+  release();
+  await assert.rejects(first, { name: "AbortError" });
+});

@@ -75,8 +75,8 @@ pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Resu
         Account::Address(owner) => vec![owner],
         Account::Wallet(wallet) => wallet.owners().await?,
     };
-    let read = || session.chain.history(&owners, Extent { count, ..Extent::ALL });
-    Ok(session.chain.client().at_any_node(read).await?.into_iter().map(entry).collect())
+    let read = || session.chain.checked_list(&owners, Extent { count, ..Extent::ALL });
+    Ok(session.chain.client().at_any_node(read).await?.entries.into_iter().map(entry).collect())
 }
 
 fn entry(entry: Entry) -> Value {

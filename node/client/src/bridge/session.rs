@@ -15,7 +15,6 @@ use crate::wallet::Phrase;
 use crate::{Chain, Client, Error, Trust, Wallet};
 use serde_json::Value;
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,8 +28,8 @@ pub(super) struct Session {
     pub(super) chain: Chain,
     /// The trust for further connections, which names the network.
     pub(super) trust: Trust,
-    /// The open wallets, by their first addresses.
-    wallets: RefCell<BTreeMap<String, Arc<Wallet>>>,
+    /// The open wallets, with their first addresses.
+    wallets: RefCell<Vec<(String, Arc<Wallet>)>>,
 }
 
 impl Session {
@@ -80,13 +79,19 @@ impl Session {
             wallet.take_over().await?;
         }
         let address = self.chain.address(&wallet.home());
-        self.wallets.borrow_mut().entry(address.clone()).or_insert_with(|| Arc::new(wallet));
+        if self.find(&address).is_none() {
+            self.wallets.borrow_mut().push((address.clone(), Arc::new(wallet)));
+        }
         Ok(object([("address", address.into()), ("phrase", words.as_str().into())]))
+    }
+
+    fn find(&self, address: &str) -> Option<Arc<Wallet>> {
+        self.wallets.borrow().iter().find(|(first, _)| first == address).map(|(_, wallet)| Arc::clone(wallet))
     }
 
     /// Returns the wallet that a call names, if it names one.
     pub(super) fn named_wallet(&self, arguments: &mut Arguments) -> Result<Option<Arc<Wallet>>, Error> {
-        Ok(arguments.optional_text("wallet")?.and_then(|address| self.wallets.borrow().get(&address).cloned()))
+        Ok(arguments.optional_text("wallet")?.and_then(|address| self.find(&address)))
     }
 
     pub(super) fn wallet(&self, arguments: &mut Arguments) -> Result<Arc<Wallet>, Error> {

@@ -3,7 +3,7 @@
 use super::node_args::NodeArgs;
 use super::output::{Output, print, table};
 use super::period::{Books, NO_TIP, Period, why_no_balance};
-use super::search::Found;
+use super::search::{Found, warn_of_lag};
 use super::source::WalletSource;
 use crate::exit::Exit;
 use crate::history::{Entry, Extent, Query, net, period_to_csv, to_csv};
@@ -41,9 +41,7 @@ pub struct HistoryArgs {
 impl HistoryArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         self.period.check()?;
-        let found = source.find(self.address.as_deref(), false, node, output).await?;
-        found.warn_of_lag(output);
-        let Found { chain, owners, .. } = found;
+        let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
         if self.period.is_given() {
             let books = chain.client().at_any_node(|| self.period.books(&chain, &owners)).await?;
             self.print_books(books, output);
@@ -69,8 +67,11 @@ impl HistoryArgs {
             return self.read_all(chain, owners, output).await;
         }
         let count = self.limit.map_or(TABLE_ROWS, usize::from);
-        let first = chain.first_block().await?;
-        let entries = chain.history(owners, Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL }).await?;
+        let listing =
+            chain.checked_list(owners, Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL }).await?;
+        warn_of_lag(chain, &listing.view, output);
+        let first = listing.first_block();
+        let entries = listing.entries;
         if entries.len() < count || entries.iter().any(|entry| entry.height.is_some_and(|at| at < first)) {
             warn_of_missing_blocks(first, output);
         }
@@ -79,6 +80,7 @@ impl HistoryArgs {
 
     async fn read_all(&self, chain: &Chain, owners: &[Owner], output: Output) -> Result<Vec<Entry>, Error> {
         let statement = chain.statement(Query::new(owners, Extent::ALL)).await?;
+        warn_of_lag(chain, &statement.listing.view, output);
         let first = statement.listing.first_block();
         let has_tip = statement.listing.tip.is_some();
         warn_of_missing_blocks(first, output);

@@ -68,7 +68,7 @@ fn parse_date(text: &str) -> Result<u64, &'static str> {
 /// Reads an offset from UTC such as `+01:00` or `-0530`. An empty one is 0.
 fn offset_seconds(text: &str) -> Option<i64> {
     let Some((sign, digits)) = text.split_at_checked(1) else { return Some(0) };
-    let digits = digits.replace(':', "");
+    let digits = digits.replace(':', "") + if digits.len() == 2 { "00" } else { "" };
     let (hours, minutes) = digits.split_at_checked(2).filter(|(_, minutes)| minutes.len() == 2)?;
     let below = |text: &str, bound| text.parse().ok().filter(|number: &i64| (0..bound).contains(number));
     let seconds = 3_600 * below(hours, 24)? + 60 * below(minutes, 60)?;
@@ -125,7 +125,7 @@ pub(super) const NO_TIP: &str = "this node is of version 0.4.0 or older, and nam
 /// Returns the cause of missing balances, with its remedy.
 pub(super) const fn why_no_balance(has_tip: bool) -> &'static str {
     if has_tip {
-        "some balances are unknown, since this node lacks the old coins that a payment has spent; ask an archive node"
+        "some amounts and balances are unknown, since this node lacks the old coins that a payment has spent; ask an archive node"
     } else {
         "the balances are unknown: a node up to 0.4.0 that lacks old blocks cannot give them while payments arrive. \
          Upgrade it, or ask an archive node"
@@ -167,6 +167,7 @@ mod tests {
             "2027-01-01t00:00:00z",
             "2027-01-01T00:00:00.000Z",
             "2027-01-01T01:00+01:00",
+            "2027-01-01 01:00:00+01",
             "2026-12-31 18:30 -0530",
         ] {
             assert_eq!(parse_date(text).map(date).as_deref(), Ok("2027-01-01T00:00:00Z"), "{text}");

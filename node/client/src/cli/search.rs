@@ -6,6 +6,7 @@ use super::source::{Connected, Keys, WalletSource};
 use super::state::{State, counter};
 use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
 use crate::balance::{ADDRESSES_MAX, Counter, GAP, Survey};
+use crate::client::View;
 use crate::history::date;
 use crate::host::Task;
 use crate::wallet::{UnlockedWallet, read_address};
@@ -26,11 +27,16 @@ pub struct Found {
 impl Found {
     /// Warns of a node that lags, unless the note at connecting was shown.
     pub fn warn_of_lag(&self, output: Output) {
-        let is_noted = self.chain.network().is_behind && !output.json;
-        if self.chain.ensure_recent(&self.survey.view).is_err() && !is_noted {
-            let time = date(self.survey.view.info.time_ms);
-            output.warn(&format!("this node's last block is of {time}: it may not know later payments"));
-        }
+        warn_of_lag(&self.chain, &self.survey.view, output);
+    }
+}
+
+/// Warns if an answer is from a node that lags, unless the note at connecting was shown.
+pub(super) fn warn_of_lag(chain: &Chain, view: &View, output: Output) {
+    let is_noted = chain.network().is_behind && !output.json;
+    if chain.ensure_recent(view).is_err() && !is_noted {
+        output
+            .warn(&format!("this node's last block is of {}: it may not know later payments", date(view.info.time_ms)));
     }
 }
 

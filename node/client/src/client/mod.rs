@@ -34,6 +34,10 @@ const NOTICE_AFTER: Duration = Duration::from_secs(10);
 const THROTTLE_PAUSE: Duration = Duration::from_millis(250);
 /// Longest time that one call waits for nodes that throttle it.
 const THROTTLE_WAIT_MAX: Duration = Duration::from_secs(60);
+/// Number of repeats of a request that a gateway could not pass on. Its next node may be up.
+const GATEWAY_REPEATS: usize = 5;
+/// Pause before each of them.
+const GATEWAY_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum number of characters shown of an HTTP error page.
 const REASON_CHARS_MAX: usize = 300;
 
@@ -184,8 +188,15 @@ impl Client {
             let last = first + self.node_count() - 1;
             let mut throttled = None;
             let mut turn = first;
+            let mut repeats = 0;
             let (pause, failure) = loop {
                 let reply = self.post(turn, request, turn < last || throttled.is_some()).await;
+                let is_bad_gateway = reply.as_ref().is_ok_and(|reply| (502..=504).contains(&reply.status));
+                if is_bad_gateway && turn == last && repeats < GATEWAY_REPEATS && watch.elapsed() < self.timeout {
+                    repeats += 1;
+                    self.host.sleep(GATEWAY_PAUSE).await;
+                    continue;
+                }
                 let limited = reply.as_ref().ok().filter(|reply| reply.status == 429);
                 let pause = limited.map(|reply| reply.retry_after.unwrap_or_default().max(backoff));
                 match (reply.and_then(|reply| self.response(turn, &reply)), pause) {

@@ -196,8 +196,14 @@ impl Chain {
         if extent == Extent::ALL {
             return Ok(self.statement(Query::new(owners, extent)).await?.entries);
         }
-        let listed = self.list(Query::new(owners, extent)).await?.entries;
-        self.checked(listed, owners, None).await
+        Ok(self.checked_list(owners, extent).await?.entries)
+    }
+
+    /// Returns a list whose entries are checked, without balances.
+    pub(crate) async fn checked_list(&self, owners: &[Owner], extent: Extent) -> Result<Listing, Error> {
+        let mut listing = self.list(Query::new(owners, extent)).await?;
+        listing.entries = self.checked(listing.entries, owners, None).await?;
+        Ok(listing)
     }
 
     /// Replaces the node's claims in a list by facts. With `last_block`, only entries that are listed up to there are dated.

@@ -3,9 +3,13 @@
 //! The journal's lock keeps payments apart, and this queue only saves work. Without it, each waiting call would poll that
 //! lock, through the storage queue that the lock's holder needs too, and ask the node for coins that are not there yet.
 
+use crate::host::Host;
 use futures::channel::oneshot;
+use futures::future::{Either, select};
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// A fair lock without data.
 #[derive(Debug, Default)]
@@ -37,8 +41,16 @@ impl Queue {
         Place { queue: self, signal }
     }
 
+    /// Waits for the turn, but no longer than `time_limit`.
+    pub(super) async fn turn_within(&self, host: &dyn Host, time_limit: Duration) -> Option<Place<'_>> {
+        match select(pin!(self.turn()), host.sleep(time_limit)).await {
+            Either::Left((turn, _)) => Some(turn),
+            Either::Right(_) => None,
+        }
+    }
+
     /// Waits until all earlier calls have had their turn. A dropped future leaves the queue.
-    pub(super) async fn turn(&self) -> Place<'_> {
+    async fn turn(&self) -> Place<'_> {
         let mut place = self.join();
         if let Some(signal) = &mut place.signal {
             let _ = signal.await;

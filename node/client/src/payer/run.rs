@@ -1,7 +1,7 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
 use super::queue::Place;
-use super::step::{Observer, Run, Step};
+use super::step::{Observer, Run, Step, TURN_WAIT};
 use super::wallet::Wallet;
 use crate::host::Stopwatch;
 use crate::journal::{Open, Record, Stage};
@@ -11,7 +11,6 @@ use crate::send::{Settled, defeats, is_cancellation, rejected};
 use crate::wallet::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::{Error, Order, Paid};
 use futures::future::{Either, select};
-use std::pin::pin;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
@@ -21,8 +20,6 @@ use timecoin_protocol::transaction::{OutPoint, Transaction, TransactionBody};
 const COINS_INTERVAL: Duration = Duration::from_millis(20);
 /// Longest wait for other payments, for orders that do not wait for their own finality.
 const COINS_WAIT: Duration = Duration::from_secs(10);
-/// Longest wait of such orders for their turn. A program may start thousands at once.
-const TURN_WAIT: Duration = Duration::from_secs(600);
 /// Longest time for which a payment keeps later calls waiting for its change. They may not need it.
 const CHANGE_WAIT: Duration = Duration::from_secs(1);
 
@@ -154,16 +151,14 @@ impl Wallet {
 
     async fn drive(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<End, Error> {
         let watch = Stopwatch::start(self.chain.host());
-        let mut time_limit = if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait };
+        let mut time_limit =
+            if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait.saturating_sub(run.waited) };
         let mut shown = Vec::new();
         let mut obstacle = Error::Busy;
         loop {
             let turn_limit = if run.order.wait.is_zero() { TURN_WAIT } else { time_limit };
             let time_left = || turn_limit.saturating_sub(watch.elapsed());
-            let turn = match select(pin!(self.queue.turn()), self.chain.host().sleep(time_left())).await {
-                Either::Left((turn, _)) => turn,
-                Either::Right(_) => return Err(obstacle),
-            };
+            let Some(turn) = self.queue.turn_within(self.chain.host(), time_left()).await else { return Err(obstacle) };
             let open = self.journal.lock_within(time_left()).await?;
             // A wait of zero would mean that no proof is wanted.
             let wait = run.order.wait.min(time_left().max(Duration::from_millis(1)));

@@ -3,12 +3,14 @@
 use super::wallet::Wallet;
 use crate::balance::ADDRESSES_MAX;
 use crate::history::Sightings;
+use crate::host::Stopwatch;
 use crate::journal::Record;
 use crate::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::wallet::SelectionError;
 use crate::{Error, Order, Paid};
 use std::collections::BTreeSet;
+use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -17,6 +19,8 @@ use timecoin_protocol::transaction::{OutPoint, Transaction};
 /// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
 /// once choose the same coins, and would otherwise both take one transaction for their own.
 pub(crate) const SALTS: u64 = 8_192;
+/// Longest wait for its turn of an order that does not wait for finality. A program may start thousands at once.
+pub(super) const TURN_WAIT: Duration = Duration::from_secs(600);
 
 /// A witness of a payment's progress. `()` ignores it.
 pub trait Observer {
@@ -88,6 +92,8 @@ pub(super) struct Run<'a> {
     pub(super) salt: u64,
     /// Whether the last attempt leaves too few free coins for an equal payment.
     pub(super) takes_last_coins: bool,
+    /// Time for which the call has waited for the search of another.
+    pub(super) waited: Duration,
 }
 
 /// The next thing to do for an order.
@@ -127,8 +133,18 @@ impl Wallet {
         order.check()?;
         self.chain.ensure_current()?;
         // The search costs a round trip, so most payments try without it first.
-        let may_be_restored =
-            order.id.is_some() && self.keys.can_grow() && self.counter.read(self.chain.host()).await?.is_none();
+        let host = self.chain.host();
+        let mut may_be_restored =
+            order.id.is_some() && self.keys.can_grow() && self.counter.read(host).await?.is_none();
+        let watch = Stopwatch::start(host);
+        // Of many calls at once, only the first has to search.
+        let _turn;
+        if may_be_restored {
+            let time_limit = if order.wait.is_zero() { TURN_WAIT } else { order.wait };
+            _turn = self.queue.turn_within(host, time_limit).await.ok_or(Error::Busy)?;
+            may_be_restored = self.counter.read(host).await?.is_none();
+        }
+        let waited = watch.elapsed();
         let is_searched = order.kind == Kind::Everything || may_be_restored;
         let owners = match is_searched && self.keys.can_grow() {
             true => self.search_at_least(ADDRESSES_MAX).await?.0,
@@ -146,6 +162,7 @@ impl Wallet {
             approved: Amount::ZERO,
             warnings: Vec::new(),
             takes_last_coins: false,
+            waited,
             salt: if order.id.is_some() && !is_removed(Safeguard::Salt) {
                 self.chain.host().random() % SALTS
             } else {

@@ -35,7 +35,8 @@ impl Wallet {
         if !matches!(paid, Err(Error::Build(BuildError::Coins(SelectionError::Insufficient { .. })))) {
             return paid.map(Some);
         }
-        let history = self.chain.history(&[voucher.owner()], Extent { count: SEARCHED_MAX, ..Extent::ALL }).await?;
+        let history =
+            self.chain.checked_list(&[voucher.owner()], Extent { count: SEARCHED_MAX, ..Extent::ALL }).await?.entries;
         let home = self.chain.address(&self.home());
         let mut spends = history.iter().filter(|entry| entry.is_final() && entry.spent != Some(0));
         let own = spends.find(|entry| entry.booking.payees.iter().any(|payee| payee.address == home));

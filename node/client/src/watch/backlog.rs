@@ -4,7 +4,6 @@ use crate::chain::Proof;
 use crate::client::Answer;
 use crate::history::PROOFS_AT_ONCE;
 use crate::{Chain, Error, RpcFailure};
-use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use timecoin_protocol::hash::Txid;
 
@@ -13,26 +12,28 @@ const PREFETCHED_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The transactions that a pass expects to prove, with unchecked receipts of the next ones.
 pub(super) struct Backlog {
-    txids: VecDeque<Txid>,
+    /// The transactions that are not proven yet, with the next one last.
+    txids: Vec<Txid>,
     checkpoint: Option<u64>,
-    prefetched: BTreeMap<Txid, Answer>,
+    /// The answers for the last of them, in the same order.
+    prefetched: Vec<Answer>,
     /// The host's uptime when the last batch arrived.
     fetched_at: Duration,
 }
 
 impl Backlog {
-    /// Returns a backlog of `txids`, in the order in which they will be proven.
-    pub(super) const fn new(txids: VecDeque<Txid>, checkpoint: Option<u64>) -> Self {
-        Self { txids, checkpoint, prefetched: BTreeMap::new(), fetched_at: Duration::ZERO }
+    /// Returns a backlog of `txids`, which will be proven from the last to the first.
+    pub(super) const fn new(txids: Vec<Txid>, checkpoint: Option<u64>) -> Self {
+        Self { txids, checkpoint, prefetched: Vec::new(), fetched_at: Duration::ZERO }
     }
 
     /// Returns a checked receipt, as [`Chain::receipt`] does.
     pub(super) async fn receipt(&mut self, chain: &Chain, txid: Txid) -> Result<Proof, Error> {
         let age = chain.host().uptime().saturating_sub(self.fetched_at);
-        if age > PREFETCHED_AGE_MAX || !self.prefetched.contains_key(&txid) {
-            self.prefetch(chain, txid).await;
+        if age > PREFETCHED_AGE_MAX || self.prefetched.is_empty() {
+            self.prefetch(chain).await;
         }
-        let answer = match self.prefetched.remove(&txid) {
+        let answer = match self.txids.pop_if(|next| *next == txid).and_then(|_| self.prefetched.pop()) {
             None => chain.prefetch_receipts(&[txid], self.checkpoint).await?.pop(),
             prefetched => prefetched,
         };
@@ -40,16 +41,15 @@ impl Backlog {
         chain.finish_receipt(txid, answer, self.checkpoint).await
     }
 
-    /// Fetches a batch of receipts that begins at `first`, if other transactions follow that one.
-    async fn prefetch(&mut self, chain: &Chain, first: Txid) {
+    /// Fetches the next batch of receipts, if more than one is left.
+    async fn prefetch(&mut self, chain: &Chain) {
         self.prefetched.clear();
-        self.txids.drain(..self.txids.iter().take_while(|txid| **txid != first).count());
-        let next: Vec<Txid> = self.txids.iter().copied().take(PROOFS_AT_ONCE).collect();
+        let next = self.txids.rchunks(PROOFS_AT_ONCE).next().unwrap_or_default();
         if next.len() < 2 {
             return;
         }
-        match chain.prefetch_receipts(&next, self.checkpoint).await {
-            Ok(answers) => self.prefetched.extend(next.into_iter().zip(answers)),
+        match chain.prefetch_receipts(next, self.checkpoint).await {
+            Ok(answers) => self.prefetched = answers,
             // A batch may time out on a narrow link, so the rest of the pass asks for single receipts.
             Err(_) => self.txids.clear(),
         }

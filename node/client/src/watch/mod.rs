@@ -190,7 +190,9 @@ impl Watcher {
         let files = Files { head: self.progress.clone(), segments: state.join("reported") };
         let mut progress = Box::pin(self.begin(&files, &trust, &address, &mut note)).await?;
         let whole = if self.is_wallet { "the wallet of " } else { "" };
-        note(&format!("reporting payments to {whole}{address} from block {} on", progress.from));
+        let is_overridden = self.from.is_some_and(|from| from != progress.from);
+        let resumed = if is_overridden { "; the progress file exists, so --from does not apply" } else { "" };
+        note(&format!("reporting payments to {whole}{address} from block {} on{resumed}", progress.from));
         let mut delivery = Delivery::open(host, state.join("refused"), receive, note).await?;
         loop {
             let (before, watch, turn) = (progress.from, Stopwatch::start(host), self.client.turn());

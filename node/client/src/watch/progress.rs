@@ -15,7 +15,7 @@ use crate::host::Host;
 use crate::{Error, json};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 
@@ -96,9 +96,10 @@ impl Progress {
             let whole = if progress.wallet.is_some() { "the wallet of " } else { "" };
             return Err(unfit(&format!("belongs to {whole}the address {}", progress.address)));
         }
-        let mut unread: BTreeSet<String> = host.list(files.segments.clone()).await?.into_iter().collect();
         let mut next = progress.earlier.clone();
-        while let Some(name) = next.and_then(|name| unread.take(&name)) {
+        // Bounded, since an edited file could form a circle.
+        for _ in 0..host.list(files.segments.clone()).await?.len() {
+            let Some(name) = next else { break };
             let text = host.read(files.segments.join(name)).await?.unwrap_or_default();
             let Some(Segment { reported, earlier }) = json::parse(&text) else { break };
             progress.in_segments.extend(reported);

@@ -174,9 +174,9 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         entry.height.is_some_and(|height| height < self.progress.from) || self.progress.is_reported(&entry.txid)
     }
 
-    /// Returns the final transactions of a list that are due, oldest first.
+    /// Returns the final transactions of a list that are due.
     fn backlog(&self, listing: &Listing, is_due: impl Fn(&Entry) -> bool) -> Backlog {
-        let due = listing.entries.iter().rev().filter(|entry| entry.is_final() && is_due(entry));
+        let due = listing.entries.iter().filter(|entry| entry.is_final() && is_due(entry));
         Backlog::new(due.map(|entry| entry.txid).collect(), self.watcher.checkpoint)
     }
 
@@ -194,12 +194,16 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         // The list only says which receipts to ask for.
         let proof = backlog.receipt(chain, txid).await?;
         let (body, height) = (&proof.receipt.payment, proof.proven.height.map(|height| height.0));
-        let (mut sums, internal) = incomes(body, own);
-        sums.retain(|owner, _| wanted.contains(owner));
+        let (sums, internal) = incomes(body, own);
         if internal && !self.watcher.internal || height.is_some_and(|height| height < from) {
-            sums.clear();
+            return Ok((false, height));
         }
+        let mut has_any = false;
         for (owner, amount) in &sums {
+            if !wanted.contains(owner) {
+                continue;
+            }
+            has_any = true;
             let address = chain.address(owner);
             let payment = Incoming {
                 // A transaction may pay several addresses of a shop.
@@ -218,7 +222,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             let name = if self.progress.wallet.is_some() { payment.id.clone() } else { txid.to_string() };
             self.delivery.deliver(payment, &name).await?;
         }
-        Ok((!sums.is_empty(), height))
+        Ok((has_any, height))
     }
 }
 

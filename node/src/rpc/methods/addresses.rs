@@ -168,7 +168,8 @@ fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
 struct HistoryAtTip {
     #[serde(flatten)]
     history: History,
-    /// The last block of the state that this page was read from. Only present with `tip` or `total`.
+    /// The last block of the state that this page was read from: its `height` and `time_ms`, the `genesis_hash`, and on
+    /// request the `total` of the addresses after it, with bonds. Only present with `tip` or `total`.
     #[serde(skip_serializing_if = "Option::is_none")]
     tip: Option<Tip>,
 }

@@ -2,37 +2,41 @@
 
 use crate::shop::books::{added_up, next_second};
 use crate::shop::net::{ANN, BOB, Net, SHOP, TIME, by};
-use crate::shop::proxy::{asks_for_tip, forward, refusal, respond, serve};
+use crate::shop::proxy::{asks_for_tip, forward, liar, refusal, respond, serve};
 use crate::shop::traffic::{Customers, PRICE, Till};
 use serde_json::{Value, json};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 use timecoin_harness::{Node, Port, heavy, until};
 
-/// Relays connections to `target`, and delays what comes back by the present value of `delay_ms`.
-fn slow_line(target: SocketAddr, delay_ms: Arc<AtomicU64>) -> SocketAddr {
+/// Age of a connection from which it is slow. A handshake would not survive the delay.
+const HANDSHAKE: Duration = Duration::from_secs(2);
+
+/// Relays connections to `target`, and delays what comes back.
+fn slow_line(target: SocketAddr, delay: Duration) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let relay = move |near: TcpStream| -> io::Result<()> {
         let far = TcpStream::connect(target)?;
-        pump(near.try_clone()?, far.try_clone()?, Arc::default());
-        pump(far, near, Arc::clone(&delay_ms));
+        pump(near.try_clone()?, far.try_clone()?, Duration::ZERO);
+        pump(far, near, delay);
         Ok(())
     };
     spawn(move || listener.incoming().flatten().map(relay).for_each(drop));
     address
 }
 
-fn pump(mut source: TcpStream, mut sink: TcpStream, delay_ms: Arc<AtomicU64>) {
+fn pump(mut source: TcpStream, mut sink: TcpStream, delay: Duration) {
+    let opened = Instant::now();
     let (sender, held) = mpsc::channel();
     spawn(move || {
         let mut buffer = [0; 16_384];
         while let Ok(length @ 1..) = source.read(&mut buffer) {
-            let due = Instant::now() + Duration::from_millis(delay_ms.load(SeqCst));
+            let due = Instant::now() + if opened.elapsed() < HANDSHAKE { Duration::ZERO } else { delay };
             let _ = sender.send((due, buffer[..length].to_vec()));
         }
     });
@@ -62,8 +66,8 @@ impl Cluster {
         net.restart_with(&["--listen", &listen, &format!("--set=network.external={closed}")]);
         let peer = net.call("getnetworkinfo", json!([]))["peer_id"].as_str().unwrap().to_owned();
         let late = [(2, 1_500), (3, 3_000)].map(|(number, lag_ms)| {
-            let delay_ms = Arc::new(AtomicU64::new(0));
-            let reserved = format!("network.reserved={peer}@{}", slow_line(ports[0].address(), Arc::clone(&delay_ms)));
+            let reserved =
+                format!("network.reserved={peer}@{}", slow_line(ports[0].address(), Duration::from_millis(lag_ms)));
             let settings = [
                 &reserved,
                 "network.reserved_only=true",
@@ -72,8 +76,7 @@ impl Cluster {
                 "validator.key_file=",
             ];
             let node = Node::start(net.timed(number).args(settings.map(|setting| format!("--set={setting}"))));
-            node.await_ready();
-            delay_ms.store(lag_ms, SeqCst);
+            node.await_height(1);
             node
         });
         until("the last node lags", || net.call("getblockcount", json!([])).as_u64() > Some(late[1].height() + 4));
@@ -122,6 +125,29 @@ fn no_payment_is_skipped_if_only_the_lists_come_from_a_node_that_lags() {
         });
         watcher.kill();
         std::fs::remove_file(net.path("p")).unwrap();
+    }
+}
+
+#[test]
+fn an_export_gets_past_a_dead_node_and_warns_of_a_stuck_one() {
+    let net = Net::new();
+    let txid = net.send(ANN, &net.address(SHOP), "1");
+    let stuck = liar(&net, |call, honest| {
+        let mut answer = honest();
+        if call["method"] == "getaddresshistory" {
+            answer["result"]["current"] = json!(false);
+        }
+        answer
+    });
+    let stuck = stuck.trim_start_matches("http://").parse().unwrap();
+    let requests = AtomicU64::new(0);
+    let url = serve(move |stream, head, request| match requests.fetch_add(1, SeqCst) % 3 {
+        0 => respond(stream, 200, &forward(stuck, head, &request)?),
+        _ => respond(stream, 502, &Value::Null),
+    });
+    for form in ["", "--csv"] {
+        let ran = net.cli(&format!("--rpc {url} history {} {form}", net.address(SHOP))).ok();
+        assert!(ran.out.contains(&txid) && ran.err.contains("may not know later payments"), "{}", ran.err);
     }
 }
 

@@ -90,7 +90,7 @@ fn a_payment_costs_as_much_as_on_a_new_network() {
         let phone = aged.first_payment_of_a_phone().unwrap();
         let (name, median) = (&aged.net.genesis.name, times[PAYMENTS / 2]);
         println!(
-            "{name}: a payment takes {median:.0?} and at most {most} bytes; a new wallet {first}, a new phone {phone}"
+            "{name}: a payment takes {median:.2?} and at most {most} bytes; a new wallet {first}, a new phone {phone}"
         );
         phones.push(phone);
     }
