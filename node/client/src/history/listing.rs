@@ -2,10 +2,10 @@
 //! says whether it can be complete.
 //!
 //! Behind a gateway, each page may come from another node. So each names its own tip. A list is complete up to the
-//! lowest tip of its first pages, and a later page counts only if its node has reached the block at which it begins.
+//! lowest tip of its first pages. A later page counts only if its node has reached the block at which it begins, and it
+//! repeats the last entry of the page before, which a node that lags cannot do.
 //!
-//! Nodes up to 0.4.0 name no tip. Their pages overlap by one entry instead, which a node that lags cannot repeat, and
-//! their lists count as complete only well below the height from a separate call.
+//! Nodes up to 0.4.0 name no tip, so their lists count as complete only well below the height from a separate call.
 
 use super::{Entry, Extent};
 use crate::chain::BAD_PARAMETER;
@@ -259,7 +259,7 @@ impl Chain {
         let is_at_next = |last: &&HistoryEntry| {
             next.map(|next| (next.height, next.position)) == last.status.height.zip(last.position)
         };
-        let overlap = page.transactions.last().filter(is_at_next).filter(|_| tip.is_none()).map(|last| last.txid);
+        let overlap = page.transactions.last().filter(is_at_next).map(|last| last.txid);
         let in_blocks = page.transactions.into_iter().skip(at.overlap.iter().len());
         let recent = page.pool.into_iter().chain(in_blocks).filter(|entry| query.is_recent(entry));
         let mut found = at.found;

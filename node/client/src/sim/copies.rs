@@ -162,9 +162,17 @@ impl Copies<'_> {
             }
             let mut salts = self.salts.borrow_mut();
             salts.entry(order).or_default().extend(process.salts.lock().unwrap().iter());
-            for txid in screen.sent {
-                let attempt = attempts.entry(txid).or_insert(Attempt { order, equal_order: None, is_excused: false });
+            for txid in &screen.sent {
+                let attempt = attempts.entry(*txid).or_insert(Attempt { order, equal_order: None, is_excused: false });
                 attempt.is_excused |= screen.is_warned || is_pruned && wanted.id.is_some();
+            }
+            // A killed command may have saved an attempt that only the other copy has sent.
+            let found = match &result {
+                Some(Ok(Paid { txid, .. }) | Err(Error::AlreadyPaid(txid))) => Some(txid),
+                _ => None,
+            };
+            for txid in screen.sent.iter().chain(found) {
+                let Some(attempt) = attempts.get_mut(txid) else { continue };
                 if attempt.order != order && !salts[&attempt.order].is_disjoint(&salts[&order]) {
                     attempt.equal_order = Some(order);
                     state.count("one transaction for two orders");
