@@ -151,14 +151,14 @@ impl Search<'_> {
     async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Fits, Error> {
         let chain = &self.wallet.chain;
         let mut listing = self.list(progress.next).await?;
-        if listing.view.info.first_block.0 < progress.lacks_below {
+        if listing.first_block() < progress.lacks_below {
             // This node has blocks that an earlier one lacked.
             progress = Progress { payments: progress.payments, ..Progress::default() };
             listing = self.list(0).await?;
         }
         let gap = chain.ensure_complete(&listing, progress.next, 0).await.err();
         if gap.is_some() {
-            progress.lacks_below = progress.lacks_below.max(listing.view.info.first_block.0);
+            progress.lacks_below = progress.lacks_below.max(listing.first_block());
         }
         let is_worth_saving = gap.is_some() || listing.entries.len() >= SAVE_AFTER;
         let doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {

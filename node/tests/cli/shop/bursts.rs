@@ -104,8 +104,8 @@ fn progress_from_the_middle_of_a_burst_continues_and_a_lost_part_skips_nothing()
 
 /// Regression test: the wallet said only "pending", and a retry ignored `--fee-rate` without a word.
 #[test]
-fn a_payment_whose_fee_is_too_low_says_so_and_is_final_after_the_next_block() {
-    let mut net = Net::with_blocks_of(30_000);
+fn a_payment_whose_fee_is_too_low_says_so_and_is_final_once_there_is_room() {
+    let mut net = Net::with_blocks_of(NO_BLOCKS_MS);
     net.restart_with(&["--set=mempool.bytes_max=1000000"]);
     let rich = block_on(net.wallet(&net.url(), RICH)).unwrap();
     let mut load = Order::many([(owner(60), Amount(TIME)); 250]);
@@ -117,7 +117,9 @@ fn a_payment_whose_fee_is_too_low_says_so_and_is_final_after_the_next_block() {
         net.call("getmempoolinfo", json!([]))["minfee_per_byte"] != 1
     });
     net.cli(&format!("{line} --fee-rate 1 --wait 1")).fails_with("a vote now requires a fee");
-    let retry = net.cli(&format!("{line} --fee-rate 50 --wait 100")).ok();
-    assert!(retry.err.contains("fee rate and fee limit do not apply"), "{}", retry.err);
+    net.cli(&format!("{line} --fee-rate 50 --wait 1")).fails_with("fee rate and fee limit do not apply");
+    // A larger pool makes the room, since a block could come too early on a busy machine.
+    net.restart();
+    net.cli(&line).ok();
     assert_eq!(net.money(&net.address(SHOP)), TIME);
 }
