@@ -135,8 +135,9 @@ impl Chain {
                     },
                 },
                 Err(RpcFailure::Refused(rejection)) => {
-                    // Behind a gateway, another node may have listed a coin that this one does not know yet.
-                    let may_lag = rejection.reason() == "missing-input" && watch.elapsed() < LAG_WAIT;
+                    // Behind a gateway, this node may not know a coin yet, or the next one may not know its spender.
+                    let may_lag =
+                        matches!(rejection.reason(), "missing-input" | "spent-by-final") && watch.elapsed() < LAG_WAIT;
                     let is_temporary = was_accepted || may_lag || TEMPORARY.contains(&rejection.reason());
                     refusals += usize::from(!is_temporary);
                     let blocks = rejection.missing_below().map(|below| missing(below, rejection.last_gap().as_ref()));
