@@ -92,6 +92,13 @@ groups:
           summary: A validator of {{ $labels.network }} signed conflicting messages, and loses its vote
           description: "`time-cli masternodelist` shows which (offender). If it is yours, its key runs on two machines: stop one of them now."
 
+      - alert: ValidatorCheated
+        expr: timecoin_health{check="key"} * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+        labels: { severity: warning, cause: key elsewhere }
+        annotations:
+          summary: The validator key of {{ $labels.instance }} runs on another node too, and may get slashed
+          description: "`timed validator status` names that node. Stop it if it is yours; otherwise the key has leaked (KEYS.md)."
+
       - alert: SlowFinality
         expr: >-
           histogram_quantile(0.95, sum by (network, genesis_hash, le) (
@@ -173,6 +180,23 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} has damaged stored blocks
           description: Check the disk. The node fetches the blocks from its peers; `timed healthcheck --verbose` names those that are still missing.
+
+      - alert: DiskFault
+        expr: timecoin_health{check="files"} * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+        labels: { severity: critical, damaged: files }
+        annotations:
+          summary: Files of {{ $labels.instance }} were moved, replaced or deleted while it runs
+          description: Do not restart the node yet, since it may hold the only copy. `timed healthcheck --verbose` names the files and the remedy.
+
+      - alert: DiskFull
+        expr: >-
+          timecoin_health{check="disk"} * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+          and on (instance) timecoin_disk_free_bytes >= 2e9
+        for: 1m
+        labels: { severity: critical, cause: other }
+        annotations:
+          summary: '{{ $labels.instance }} cannot create files, or the disk of its vote history is nearly full'
+          description: "`timed healthcheck --verbose` names the directory. Free space or inodes there, but never delete the vote history."
 
       - alert: DiskFull
         expr: timecoin_disk_free_bytes * on (instance) group_left (network, genesis_hash) timecoin:node < 2e9

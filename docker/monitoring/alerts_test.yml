@@ -255,6 +255,25 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{ labels: '{alertname="DiskFault", instance="bad"}', value: 1 }] }
 
+  - name: Moved files, exhausted inodes and a copied key
+    interval: 30s
+    input_series:
+      - *bad
+      - *good
+      - *target
+      - { series: 'timecoin_health{instance="bad", check="files"}', values: '_x10 0x20' }
+      - { series: 'timecoin_health{instance="bad", check="key"}', values: '_x10 0x20' }
+      - { series: 'timecoin_health{instance="bad", check="disk"}', values: '1x10 0x20' }
+      - { series: 'timecoin_disk_free_bytes{instance="bad"}', values: '5e10x30' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [] }
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="DiskFault", instance="bad"}', value: 1 }
+          - { labels: '{alertname="DiskFull", instance="bad"}', value: 1 }
+          - { labels: '{alertname="ValidatorCheated", instance="bad"}', value: 1 }
+
   - name: NoPeers
     interval: 30s
     input_series:

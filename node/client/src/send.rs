@@ -11,6 +11,7 @@ use crate::history::{Extent, Query, payers};
 use crate::host::Stopwatch;
 use crate::text::printable;
 use crate::{Chain, Error, RpcFailure};
+use futures::future::{Either, select};
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_api::FinalityWithReceipt;
@@ -28,6 +29,10 @@ const RESEND_INTERVAL: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Longest delay that a busy node can ask for.
 const BUSY_DELAY_MAX: Duration = Duration::from_secs(3);
+/// Time beyond the caller's limit in which a node's last answer and its proof may still arrive.
+const ANSWER_GRACE: Duration = Duration::from_secs(3);
+/// Time after which the user is told of an obstacle. Most last only for a moment.
+const NOTICE_AFTER: Duration = Duration::from_secs(1);
 /// Time for which a caller that does not wait for finality still waits for busy nodes.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of a payer's latest transactions that are searched for the spender of a coin.
@@ -66,6 +71,13 @@ pub(crate) enum Settled {
     Paid(Paid),
     /// This final transaction has spent a coin of each attempt.
     Defeated(TransactionBody),
+}
+
+/// The state of a transaction whose outcome is not proven yet.
+struct Unsettled {
+    /// The last obstacle.
+    reason: String,
+    was_accepted: bool,
 }
 
 /// Returns whether a final transaction has spent a coin of each attempt, so that none can win.
@@ -113,24 +125,45 @@ impl Chain {
         max_fee: Option<Amount>,
         wait: Duration,
     ) -> Result<Settled, Error> {
+        let mut state = Unsettled { reason: "the node did not answer in time".to_owned(), was_accepted: false };
+        // Without a wait, a node that hangs has the timeout of a call, and the next one gets its chance.
+        let limit = if wait.is_zero() { 2 * BUSY_TIMEOUT } else { wait.saturating_add(ANSWER_GRACE) };
+        let tries = Box::pin(self.resend(transaction, attempts, max_fee, wait, &mut state));
+        match select(tries, self.host().sleep(limit)).await {
+            Either::Left((Some(settled), _)) => return Ok(settled),
+            Either::Left((None, _)) => {}
+            Either::Right(_) => self.client().leave(self.client().turn()),
+        }
+        Err(Error::NotFinal { txid: transaction.txid(), reason: state.reason, was_accepted: state.was_accepted })
+    }
+
+    /// Offers a transaction until it is settled, all nodes have refused it, or `wait` is over between two calls.
+    async fn resend(
+        &self,
+        transaction: &Transaction,
+        attempts: &[Transaction],
+        max_fee: Option<Amount>,
+        wait: Duration,
+        state: &mut Unsettled,
+    ) -> Option<Settled> {
         let txid = transaction.txid();
         let watch = Stopwatch::start(self.host());
         let paid = |proven, finality_ms| {
             Settled::Paid(Paid { txid, body: transaction.body.clone(), proven, finality_ms, earlier: false })
         };
-        let (mut was_accepted, mut refusals) = (false, 0);
+        let mut refusals = 0;
         let mut busy_answers = 0_usize;
         let mut cause = None;
         loop {
             let slice = (!wait.is_zero()).then(|| wait.saturating_sub(watch.elapsed()).min(RESEND_INTERVAL));
-            let answer = self.offer(transaction, max_fee, slice, &mut was_accepted).await;
+            let answer = self.offer(transaction, max_fee, slice, &mut state.was_accepted).await;
             let turn = self.client().turn();
-            let (mut reason, details) = match answer {
-                Ok(None) => return Ok(paid(None, None)),
+            let (reason, details) = match answer {
+                Ok(None) => return Some(paid(None, None)),
                 Ok(Some(FinalityWithReceipt { finality, receipt, .. })) => match &finality.status.reason_text {
                     Some(text) => (printable(text), json!(finality.status)),
                     None => match self.check(txid, &receipt.flatten().unwrap_or_default()).await {
-                        Ok((_, proven)) => return Ok(paid(Some(proven), finality.times.finality_ms)),
+                        Ok((_, proven)) => return Some(paid(Some(proven), finality.times.finality_ms)),
                         Err(error) => (error.to_string(), Value::Null),
                     },
                 },
@@ -138,7 +171,7 @@ impl Chain {
                     // Behind a gateway, this node may not know a coin yet, or the next one may not know its spender.
                     let may_lag =
                         matches!(rejection.reason(), "missing-input" | "spent-by-final") && watch.elapsed() < LAG_WAIT;
-                    let is_temporary = was_accepted || may_lag || TEMPORARY.contains(&rejection.reason());
+                    let is_temporary = state.was_accepted || may_lag || TEMPORARY.contains(&rejection.reason());
                     refusals += usize::from(!is_temporary);
                     let blocks = rejection.missing_below().map(|below| missing(below, rejection.last_gap().as_ref()));
                     let lack = blocks.map(|blocks| format!(", and the node lacks {blocks}"));
@@ -146,11 +179,12 @@ impl Chain {
                 }
                 Err(failure) => (failure.to_string(), Value::Null),
             };
+            state.reason = reason;
             if let Some(paid) = self.winner(attempts).await {
-                return Ok(Settled::Paid(Paid { earlier: paid.txid != txid, ..paid }));
+                return Some(Settled::Paid(Paid { earlier: paid.txid != txid, ..paid }));
             }
             if let Some(other) = self.other_spender(attempts, &details).await {
-                return Ok(Settled::Defeated(other));
+                return Some(Settled::Defeated(other));
             }
             let refusal = details.get("reason").and_then(Value::as_str).unwrap_or_default();
             if refusal == "timeout"
@@ -159,7 +193,12 @@ impl Chain {
                 if cause.replace(kind.clone()) != Some(kind) && watch.elapsed() < wait {
                     self.host().notify(&format!("waiting: {text}"));
                 }
-                reason = format!("not final yet: {text}");
+                state.reason = format!("not final yet: {text}");
+            } else if refusal != "busy"
+                && (NOTICE_AFTER..wait).contains(&watch.elapsed())
+                && cause.replace(refusal.to_owned()).as_deref() != Some(refusal)
+            {
+                self.host().notify(&format!("waiting: {}", state.reason));
             }
             let is_busy = refusal == "busy";
             let time_limit = match refusal {
@@ -168,7 +207,7 @@ impl Chain {
                 _ => wait,
             };
             if refusals >= self.client().node_count() || watch.elapsed() >= time_limit {
-                return Err(Error::NotFinal { txid, reason, was_accepted });
+                return None;
             }
             self.client().leave(turn);
             // The other nodes are tried before the pause that a busy one asks for (P-8).
@@ -217,7 +256,9 @@ impl Chain {
                 // Nodes up to 0.2.0 need two calls.
                 Err(RpcFailure::Refused(rejection)) if rejection.code == METHOD_NOT_FOUND => {}
                 answer => {
-                    let is_pending = matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == "timeout");
+                    // A node whose disk hangs times out before it has admitted the transaction.
+                    let is_pending = matches!(&answer, Err(RpcFailure::Refused(why))
+                        if why.reason() == "timeout" && why.data.get("status").is_none_or(|status| status != "unknown"));
                     *was_accepted |= answer.is_ok() || is_pending;
                     return answer.map(Some);
                 }

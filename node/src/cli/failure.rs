@@ -119,6 +119,7 @@ impl From<NodeError> for Failure {
             NodeError::Config(error) => error.into(),
             NodeError::Key(error) => error.into(),
             NodeError::Start(error) => error.into(),
+            NodeError::SelfTest(text) => Self::input(text),
         }
     }
 }

@@ -84,7 +84,8 @@ impl Description {
     }
 
     pub(super) fn from_toml(text: &str) -> Result<Self, String> {
-        let fields = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
+        let fields = toml::from_str(text)
+            .map_err(|error| format!("{}{}", error.to_string().trim_end(), super::toml_advice(text, &error)))?;
         Self::from_fields(fields)
     }
 

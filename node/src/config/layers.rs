@@ -102,7 +102,7 @@ pub(super) fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
     let table = DeTable::parse(text).map_err(|error| ConfigError::Syntax {
         path: path.to_owned(),
         line: error.span().map_or(1, |span| line_of(text, span.start)),
-        message: error.message().to_owned(),
+        message: format!("{}{}", error.message(), super::toml_advice(text, &error)),
     })?;
     let mut layer = Layer::default();
     for (section, content) in table.get_ref() {

@@ -44,6 +44,8 @@ pub struct Effective {
     pub settings: Settings,
     /// Base directory for relative paths in the file.
     pub directory: PathBuf,
+    /// The configuration file, if there is one.
+    pub(crate) file: Option<PathBuf>,
     origins: BTreeMap<&'static str, Origin>,
     /// The values of the keys that [`Settings`] lacks, since it cannot gain fields.
     added: BTreeMap<&'static str, Value>,
@@ -90,7 +92,7 @@ pub fn load(sources: &Sources) -> Result<Effective, ConfigError> {
     let entries: Vec<Entry> = [file, environment, flags].into_iter().flat_map(|layer| layer.entries).collect();
     let defaults = layers::file(Path::new("default.toml"), &all_defaults())?.entries;
     let directory = sources.file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
-    merge(&defaults, &entries, directory)
+    Ok(Effective { file: sources.file.clone(), ..merge(&defaults, &entries, directory)? })
 }
 
 /// Returns the default file with the keys that are commented out in it.
@@ -116,6 +118,7 @@ fn merge(defaults: &[Entry], entries: &[Entry], directory: PathBuf) -> Result<Ef
     Ok(Effective {
         settings: settings.build()?.try_deserialize()?,
         directory,
+        file: None,
         origins: entries.iter().map(|entry| (entry.key.name, entry.origin.clone())).collect(),
         added: added.map(|entry| (entry.key.name, entry.value.clone())).collect(),
     })

@@ -17,6 +17,7 @@ mod networks;
 mod parse;
 mod ports;
 mod settings;
+mod toml_advice;
 mod values;
 
 pub(crate) use addresses::bootstrap_list;
@@ -37,6 +38,7 @@ pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,
     ValidatorSection, WebSection,
 };
+use toml_advice::toml_advice;
 pub use values::WatchedValidator;
 pub(crate) use values::{host_name, web_origin};
 

@@ -28,6 +28,9 @@ pub(super) fn path(base: &Path, text: &str, from_environment: bool) -> Result<Pa
         Ok(base.join(text))
     } else if text.contains(char::REPLACEMENT_CHARACTER) {
         Err(refused("it is not valid UTF-8"))
+    } else if text.trim().contains(char::is_control) && !from_environment {
+        let why = "it has a control character; in TOML, `\\n` and `\\t` are escapes, so write a Windows path in single quotes";
+        Err(Fault::Path { text: text.escape_debug().to_string(), why: why.to_owned() })
     } else {
         let path = base.join(clean_path(text).map_err(|error| refused(&error.to_string()))?);
         // `docker run --env-file` passes comments and variables on as they are.

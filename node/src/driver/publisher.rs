@@ -10,6 +10,7 @@ use super::stages::{PendingTurns, Writer};
 use super::summary::Summary;
 use crate::clock::{Clock, date};
 use crate::network::GossipId;
+use crate::store::StoreError;
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes};
 use crate::verify::{Admission, DriverInput};
@@ -21,6 +22,9 @@ use timecoin_protocol::engine::{Effect, Event, Input, Support};
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::wire::Vote;
 use tokio::sync::oneshot;
+
+/// Interval between looks for the files of a node that has paused.
+const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A result of the driver that must wait for its turn's records, like an effect.
 #[derive(Debug)]
@@ -74,8 +78,30 @@ impl Publisher {
     }
 
     pub fn write(&mut self, writer: &mut Writer, pending: PendingTurns<Note>) -> Result<(), DriverError> {
+        if let Some(files) = self.handler.view.chain.files().filter(|_| pending.has_blocks()) {
+            files.check_data();
+        }
+        self.await_files()?;
         let (effects, notes) = self.persist(writer, pending)?;
+        // The sync may have found that the vote history is deleted, and cannot be rescued.
+        self.await_files()?;
         self.release(effects, notes)
+    }
+
+    /// Waits while a restart would not find the node's files (D-32). Fails if the node is stopped meanwhile.
+    fn await_files(&self) -> Result<(), TurnError> {
+        let chain = &self.handler.view.chain;
+        while let Some((files, dir)) = chain.files().filter(|files| files.is_paused()).zip(chain.dir()) {
+            if self.queue.is_closed() {
+                let source = std::io::Error::other(
+                    "some are not in their place. Those that were deleted and not saved are lost now (RECOVERY.md)",
+                );
+                return Err(StoreError::Io { what: "write to the files of", path: dir.to_owned(), source }.into());
+            }
+            std::thread::sleep(PAUSE_CHECK_INTERVAL);
+            files.check();
+        }
+        Ok(())
     }
 
     /// Makes turns durable, and returns what had to wait for that.

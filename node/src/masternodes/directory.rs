@@ -208,7 +208,7 @@ fn after(peers: &BTreeSet<PeerId>, last: Option<PeerId>, wanted: impl Fn(&PeerId
     later.chain(peers).find(|peer| wanted(peer)).copied()
 }
 
-fn entry_of(announcement: &Announcement) -> Option<MasternodeEntry> {
+pub(super) fn entry_of(announcement: &Announcement) -> Option<MasternodeEntry> {
     if !announcement.has_valid_size() {
         return None;
     }

@@ -3,6 +3,7 @@
 
 use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
+use super::own_key::OwnKey;
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, ANNOUNCE_MS_PER_VALIDATOR, DIAL_FIRST_MS, DIAL_MAX_MS,
     DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS, VISIT_MS,
@@ -84,6 +85,7 @@ pub struct ValidatorDiscovery {
     file: KnownPeers,
     announcing: Pauses,
     announced_at: Time,
+    own_key: OwnKey,
     /// This node's addresses at the last refresh.
     addresses: Vec<Multiaddr>,
     dialling: HashMap<PeerId, Pauses>,
@@ -128,6 +130,7 @@ impl ValidatorDiscovery {
             file: KnownPeers::new(data_dir),
             announcing: Pauses::new(ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS),
             announced_at: Time(0),
+            own_key: OwnKey::default(),
             addresses: Vec::new(),
             dialling: HashMap::new(),
             circuits_heard: HashMap::new(),
@@ -160,6 +163,7 @@ impl ValidatorDiscovery {
     }
 
     fn validate(&mut self, id: GossipId, announcement: &Announcement) {
+        self.own_key.check(&self.view, announcement, date().millis());
         let verdict = self.directory.accept(announcement, date().millis());
         // Only an announcement that is not older than the known one shows its signer's clock.
         let Announcement { validator, time_ms, .. } = *announcement;
@@ -252,6 +256,7 @@ impl ValidatorDiscovery {
         let addresses = self.own_addresses();
         let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
         let now_ms = date().millis();
+        self.own_key.note_signed(now_ms);
         let announcement =
             Announcement::sign(self.view.peer_id.to_bytes(), bytes, now_ms, key, &self.view.genesis_hash);
         let entry = MasternodeEntry { peer: self.view.peer_id, addresses, announced_ms: now_ms };

@@ -3,6 +3,7 @@
 mod directory;
 mod discovery;
 mod known_peers;
+mod own_key;
 
 pub use directory::Directory;
 pub use discovery::{DiscoveryEvents, ValidatorDiscovery};

@@ -32,6 +32,7 @@ use process::{DatabaseFigures, ProcessFigures};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::net::TcpListener;
@@ -69,6 +70,15 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
     tokio::spawn(feed.run());
 }
 
+/// The header of each answer that tells which node gave it.
+pub(crate) const IDENTITY_HEADER: &str = "timecoin-node";
+
+/// Returns the two words of [`IDENTITY_HEADER`]. Either identifies a node: a flag may have named another key than the
+/// configuration, and a container sees the configuration under another path than its host.
+pub(crate) fn identity(peer: libp2p::PeerId, config_file: &Path) -> [String; 2] {
+    [peer.to_string(), blake3::hash(config_file.as_os_str().as_encoded_bytes()).to_string()]
+}
+
 /// State shared by the handlers.
 #[derive(Debug)]
 struct Shared {
@@ -88,11 +98,15 @@ pub async fn serve(
 ) -> Result<SocketAddr, std::io::Error> {
     let listener = TcpListener::bind(listen).await?;
     let address = listener.local_addr()?;
+    let identity = identity(view.peer_id, view.config_file.get().map_or(Path::new(""), PathBuf::as_path)).join(" ");
     let router = Router::new()
         .route("/metrics", get(metrics))
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .route("/healthz", get(healthz))
+        .layer(axum::middleware::map_response(move |response: axum::response::Response| {
+            std::future::ready(([(IDENTITY_HEADER, identity.clone())], response))
+        }))
         .with_state(Arc::new(Shared { registry, view }));
     tokio::spawn(http_server::run_for(Visitor::Probe, listener, router, stop));
     Ok(address)

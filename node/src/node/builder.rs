@@ -1,7 +1,8 @@
 //! The options of a node, in a form that later versions can extend.
 
+use super::files::Purpose;
 use super::wiring::Wiring;
-use super::{Node, NodeOptions, StartError, start};
+use super::{Node, NodeOptions, StartError, self_test, start};
 use crate::config::{
     ConfigError, Description, Effective, Fault, GenesisFile, PeerPolicy, Problem, PublicRpcConfig, RpcAccess,
     RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, rpc_access,
@@ -11,7 +12,7 @@ use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
 use crate::web::WebOptions;
 use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
@@ -29,6 +30,9 @@ pub enum NodeError {
     /// A part of the node did not start.
     #[error(transparent)]
     Start(#[from] StartError),
+    /// This machine computes hashes or signatures wrongly.
+    #[error("{0}")]
+    SelfTest(String),
 }
 
 /// All options of a node. One builder can start the node again after it has stopped.
@@ -58,6 +62,8 @@ pub struct NodeBuilder {
     pub(super) public_peers: Vec<Multiaddr>,
     pub(super) faucet: Option<String>,
     pub(super) wallet: Option<String>,
+    /// The files from which the options were read.
+    pub(super) sources: Vec<(PathBuf, Purpose)>,
 }
 
 impl Node {
@@ -74,6 +80,7 @@ impl Node {
             public_peers: Vec::new(),
             faucet: None,
             wallet: None,
+            sources: Vec::new(),
         }
     }
 }
@@ -122,7 +129,14 @@ impl NodeBuilder {
             web: config.web.map(|WebConfig { listen, allowed_hosts }| WebOptions { listen, allowed_hosts }),
             tuning: config.tuning,
         };
+        let sources = [
+            (config.validator_key_file, Purpose::ValidatorKey),
+            (Some(config.node_key_file), Purpose::NodeKey),
+            (Some(config.genesis), Purpose::Genesis),
+            (effective.file.clone(), Purpose::Configuration),
+        ];
         let builder = Self {
+            sources: sources.into_iter().filter_map(|(path, purpose)| Some((path?, purpose))).collect(),
             optional_listen,
             peers: peer_policy(effective),
             public_peers: network.bootstrap,
@@ -176,6 +190,7 @@ impl NodeBuilder {
     /// # Errors
     /// [`NodeError`]; whatever was started is stopped again.
     pub async fn start(&self) -> Result<Node, NodeError> {
+        start::blocking(self_test::run).await.map_err(NodeError::SelfTest)?;
         Ok(self.clone().launch().await?)
     }
 

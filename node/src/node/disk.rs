@@ -1,15 +1,15 @@
-//! Watches the disks: reports one that hangs, and stops the node before one is full.
+//! Watches the disks: reports one that hangs or takes no files, and stops the node before one is full.
 
 use crate::bounds::{DISK_CHECK_INTERVAL_MS, DISK_HANG_MS_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
 use crate::store::StoreError;
-use crate::view::View;
-use std::io::{self, Write};
+use crate::view::{DiskRead, View};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 /// A path that the node writes to.
@@ -39,12 +39,17 @@ pub(super) async fn watch(written: WrittenPath, view: Arc<View>, failure: Failur
     let shown = std::path::absolute(written.path()).unwrap_or_else(|_| written.path().to_owned());
     // A probe that hangs must not keep the databases open.
     let watcher = Arc::downgrade(&view);
+    // A read of the health checks that hangs keeps this probe waiting, and so is reported like a write.
+    let read = (Some(written.path()) == view.chain.dir()).then(|| view.disks.data.clone());
     let probe = move || {
-        // Only the duration matters. The node's own writes report errors.
-        let _ = write_beside(written.path());
+        let obstacle = write_beside(written.path()).err().and_then(|error| obstacle(&written, &error));
+        read.iter().for_each(DiskRead::join);
         let free_bytes = free_bytes(written.path());
-        if let (WrittenPath::History(_), Some(view)) = (&written, watcher.upgrade()) {
-            view.disks.history_free_bytes.store(free_bytes.map(Arc::new));
+        if let Some(view) = watcher.upgrade() {
+            show_obstacle(&view, written.path(), obstacle);
+            if matches!(written, WrittenPath::History(_)) {
+                view.disks.history_free_bytes.store(free_bytes.map(Arc::new));
+            }
         }
         look(&written, free_bytes)
     };
@@ -70,9 +75,10 @@ where
         sleep(interval).await;
         let probe = Arc::clone(&probe);
         let mut probing = tokio::task::spawn_blocking(move || probe());
-        let result = match timeout(Duration::from_millis(DISK_HANG_MS_MIN), &mut probing).await {
-            Ok(result) => result,
-            Err(_) => {
+        let result = tokio::select! {
+            biased;
+            result = &mut probing => result,
+            () = sleep_while_running(Duration::from_millis(DISK_HANG_MS_MIN)) => {
                 set_hung(true);
                 let result = probing.await;
                 set_hung(false);
@@ -90,6 +96,40 @@ where
             Ok(Err(error)) => return failure.report_as(error.exit(), error.to_string()),
             Err(_) => return,
         }
+    }
+}
+
+/// Sleeps until the process could have run for `duration`. While it is stopped or starved of processor time, so is the
+/// probe, and the disk is not to blame.
+async fn sleep_while_running(mut duration: Duration) {
+    const STEP: Duration = Duration::from_millis(250);
+    while !duration.is_zero() {
+        let begin = Instant::now();
+        sleep(STEP).await;
+        if begin.elapsed() < 2 * STEP {
+            duration = duration.saturating_sub(begin.elapsed());
+        }
+    }
+}
+
+/// Returns the cause and the remedy if the error of a probe will also stop the node.
+fn obstacle(written: &WrittenPath, error: &io::Error) -> Option<String> {
+    let remedy = match (error.kind(), written) {
+        (ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _) => {
+            "if its disk has free space, it has run out of inodes (`df -i`) or quota; delete files of other programs"
+        }
+        // The check `files` reports a missing path. A history may be mounted alone, in a read-only directory.
+        (ErrorKind::NotFound, _) | (_, WrittenPath::History(_)) => return None,
+        (_, WrittenPath::Data(path)) if !path.is_dir() => return None,
+        _ => "check its permissions, its mount and its disk (`dmesg`), or the node will stop",
+    };
+    Some(format!("no file can be created at {} ({}); {remedy}", written.path().display(), error.kind()))
+}
+
+fn show_obstacle(view: &View, path: &Path, obstacle: Option<String>) {
+    let Some(text) = obstacle else { return drop(view.disks.unwritable.remove(path)) };
+    if view.disks.unwritable.insert(path.to_owned(), text.clone()).is_none() {
+        tracing::warn!("{text}");
     }
 }
 

@@ -4,8 +4,10 @@
 mod builder;
 mod disk;
 mod embedded;
+mod files;
 mod first_start;
 mod running;
+mod self_test;
 mod start;
 mod trust;
 mod wiring;

@@ -104,7 +104,7 @@ async fn step<T>(what: &str, deadline: Instant, report: impl Fn(&str), work: imp
 
 /// Waits until the files in `dir` are closed, which happens shortly after their tasks end.
 async fn released(dir: &Path) {
-    while matches!(DirectoryLock::acquire(dir), Err(StoreError::InUse { .. })) {
+    while matches!(DirectoryLock::of_data(dir), Err(StoreError::InUse { .. })) {
         sleep(Duration::from_millis(1)).await;
     }
 }

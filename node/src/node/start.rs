@@ -1,8 +1,9 @@
 //! Assembles and starts the components of a node.
 
+use super::files::{FileMonitor, Purpose};
 use super::wiring::Wiring;
 use super::workers::Workers;
-use super::{Node, NodeBuilder, NodeOptions, Running, StartError, disk, first_start, trust};
+use super::{Node, NodeBuilder, NodeOptions, Running, StartError, disk, first_start, self_test, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
@@ -66,10 +67,12 @@ enum Host {
 /// Starts a node, with a swarm of its own unless `port` leads to a behaviour that has `wiring`. If a
 /// part does not start, dropping `Running` ends those that did.
 pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
+    // The released error has no better variant. `NodeBuilder::start` reports this with one of its own.
+    blocking(self_test::run).await.map_err(StartError::Network)?;
     let clock = Clock::start();
     let has_own_swarm = port.is_none();
     let check = move || first_start::check(&builder, has_own_swarm, clock.now().millis()).map(|()| builder);
-    let NodeBuilder { options, watched, passwords, public_rpc, .. } = blocking(check).await?;
+    let NodeBuilder { options, watched, passwords, public_rpc, mut sources, .. } = blocking(check).await?;
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
     let view = Arc::new(wiring.connect(View::new(
@@ -81,6 +84,9 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
         clock.now(),
         calls_sender,
     )));
+    if let Some((path, _)) = sources.iter().find(|(_, purpose)| *purpose == Purpose::Configuration) {
+        view.config_file.get_or_init(|| path.canonicalize().unwrap_or_default());
+    }
     view.watched.store(watched);
     view.catch_up.is_archive.store(options.archive, Ordering::Relaxed);
     view.participation.store(Arc::new(consensus.engine().participation()));
@@ -131,6 +137,10 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
         Ok((metrics, public_rpc, rpc, core.serve_web(clients).await?))
     };
     let servers = servers.await;
+    sources.extend(core.options.rpc.as_ref().and_then(|rpc| Some((rpc.cookie.clone()?, Purpose::Cookie))));
+    let view = Arc::clone(&core.view);
+    let monitor = blocking(move || FileMonitor::new(view, sources)).await;
+    core.spawn("the file monitor", monitor.run(core.running.stop.clone()));
     let (metrics, public_rpc, rpc, web) = servers.as_ref().copied().unwrap_or_default();
     let Core { view, failure, fetched, running, directory, .. } = core;
     let node = Node { view, addresses, rpc, public_rpc, metrics, web, failure, stop_requests, fetched, running };
@@ -171,6 +181,9 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
         })?;
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
             Store::open_with(&dir, &config.genesis, history.as_ref())?;
+        if let Some(files) = reader.files() {
+            files.watch_data(&dir);
+        }
         config.past = past;
         let genesis = Arc::clone(&config.genesis);
         let mut engine = Engine::new(config, state, last_commit, ledger);
@@ -183,7 +196,7 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
 }
 
 /// Runs `work` on a blocking thread, and passes its panic on.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 

@@ -14,8 +14,8 @@ pub use descriptors::has_free_descriptors;
 pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
-    create_link, create_private_file, disable_huge_pages, is_same_disk, make_public, notify_service, open_files_max,
-    ownership, processor_waits, reuse_address, thread_cpu_time,
+    create_link, create_private_file, descriptor_path, disable_huge_pages, file_id, is_same_disk, make_public,
+    notify_service, open_files_max, ownership, processor_waits, reuse_address, thread_cpu_time,
 };
 
 use std::fmt;

@@ -9,7 +9,7 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpSocket;
 use tokio::signal::unix::{SignalKind, signal};
@@ -44,6 +44,17 @@ fn user(uid: u32) -> User {
 pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
     let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
     device(a) == device(b)
+}
+
+/// Returns the device and inode of a file, or `None` if the file is deleted.
+pub(crate) fn file_id(file: &Metadata) -> Option<(u64, u64)> {
+    (file.nlink() > 0).then(|| (file.dev(), file.ino()))
+}
+
+/// Returns a link to an open file that other processes can follow, even once the file is deleted. Only Linux has one.
+pub(crate) fn descriptor_path(file: &File) -> Option<PathBuf> {
+    let process = Path::new("/proc/self").canonicalize().ok()?;
+    Some(process.join("fd").join(file.as_raw_fd().to_string()))
 }
 
 /// Returns the limit on open files.

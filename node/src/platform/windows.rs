@@ -5,7 +5,7 @@ use super::{Ownership, ProcessorWaits, ServiceState};
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::windows::fs::{symlink_dir, symlink_file};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpSocket;
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
@@ -39,6 +39,16 @@ pub(super) const fn next_descriptor() -> Option<usize> {
 pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
     let drive = |path: &Path| Some(path.canonicalize().ok()?.components().next()?.as_os_str().to_owned());
     drive(a) == drive(b)
+}
+
+/// Returns `None`, since the standard library does not tell the identity of a file here.
+pub(crate) const fn file_id(_file: &Metadata) -> Option<(u64, u64)> {
+    None
+}
+
+/// Returns `None`, since open files have no path of their own here.
+pub(crate) const fn descriptor_path(_file: &File) -> Option<PathBuf> {
+    None
 }
 
 /// Returns the limit on open files, which sockets do not have here.

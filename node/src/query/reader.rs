@@ -108,7 +108,7 @@ impl Reader {
     /// Returns whether the node is in sync with its peers.
     #[must_use]
     pub fn synced(&self) -> bool {
-        self.view.synced.load(Ordering::Relaxed) && !self.view.disks.is_any_hung()
+        self.view.synced.load(Ordering::Relaxed) && self.view.storage_stall().is_none()
     }
 
     /// Returns whether the node is in sync, and has no gap (P-10). Otherwise it may lack a payment or its inputs.
@@ -116,11 +116,15 @@ impl Reader {
         self.synced() && !is_cut_off(&self.view) && self.view.gap().is_none()
     }
 
-    /// Fails if the node holds, since it then takes no transactions (N-24).
-    pub(crate) fn check_not_holding(&self) -> Result<(), RpcError> {
+    /// Fails if the node takes no transactions, because it holds (N-24) or cannot write.
+    pub(crate) fn check_admitting(&self) -> Result<(), RpcError> {
         match SyncState::of(&self.view) {
             holding @ SyncState::Holding(_) => {
                 Err(RpcError::new(code::IN_WARMUP, format!("this node is {holding}"), "holding", "use another node"))
+            }
+            stuck if self.view.storage_stall().is_some() => {
+                let hint = "try again later, or use another node";
+                Err(RpcError::new(code::IN_WARMUP, format!("this node is {stuck}"), "syncing", hint))
             }
             _ => Ok(()),
         }

@@ -11,6 +11,7 @@
 //! | `health` | Is this node ready and current, by all of these? |
 
 pub(crate) mod health;
+pub(crate) mod key_elsewhere;
 pub(crate) mod liveness;
 pub mod quorum;
 pub mod signing;

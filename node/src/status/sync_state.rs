@@ -33,9 +33,9 @@ impl SyncState {
     pub fn of(view: &View) -> Self {
         if let Some(reason) = view.catch_up.hold.load_full() {
             Self::Holding(reason)
-        } else if view.disks.is_any_hung() {
-            // The driver is blocked, so `synced` is stale. Public pages show this text, so it has no path.
-            Self::Stuck(Arc::new("its disk hangs; `timed healthcheck` names it".to_owned()))
+        } else if let Some(reason) = view.storage_stall() {
+            // The driver is blocked, so `synced` is stale.
+            Self::Stuck(Arc::new(reason.to_owned()))
         } else if view.synced.load(Ordering::Relaxed) {
             Self::Following
         } else if let Some(reason) = missing_source(view).or_else(|| lost_blocks(view)) {

@@ -1,7 +1,7 @@
 //! Identifies and locks the data directory (`SPEC.md` D-8).
 
 use super::file_lock::FileLock;
-use super::{StoreError, StoreFile};
+use super::{StoreError, StoreFile, WatchedFiles};
 use crate::wallet::{create_private_directory, directory_of, sync_directory};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
@@ -26,7 +26,9 @@ const EARLY_SUFFIXES: [&str; 7] = ["key", "history", "toml", "json", "cookie", "
 #[derive(Debug)]
 pub struct DirectoryLock {
     dir: PathBuf,
-    _file: FileLock,
+    /// The locks of [`LOCK_FILE`], which all releases respect, and of the directory, which outlasts that file.
+    _locks: [Option<FileLock>; 2],
+    pub(super) files: WatchedFiles,
     /// The lock of `blocks/`, to which another directory may have a link.
     folder: OnceLock<FileLock>,
 }
@@ -40,9 +42,12 @@ impl DirectoryLock {
         create_durably(dir).map_err(failed("create the directory", dir))?;
         let path = dir.join(LOCK_FILE);
         let is_new = !path.exists();
-        if is_new && let Some(found) = foreign_file(dir).map_err(failed("read the directory", dir))? {
+        if !has_data(dir)
+            && let Some(found) = foreign_file(dir).map_err(failed("read the directory", dir))?
+        {
             return Err(StoreError::Foreign { dir: dir.to_owned(), found });
         }
+        let directory = lock_directory(dir)?;
         let mut file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -55,24 +60,28 @@ impl DirectoryLock {
         if is_new {
             sync_directory(dir).map_err(failed("sync the directory", dir))?;
         }
-        Self::holding(file, dir)
+        Self::holding([Some(FileLock(file)), directory], dir)
     }
 
     /// Takes the lock of a directory with data. Writes nothing, so it works on a read-only mount.
-    pub(super) fn of_data(dir: &Path) -> Result<Self, StoreError> {
+    pub(crate) fn of_data(dir: &Path) -> Result<Self, StoreError> {
+        if !has_data(dir) {
+            return Err(StoreError::NoData { dir: dir.to_owned() });
+        }
+        let directory = lock_directory(dir)?;
         let path = dir.join(LOCK_FILE);
         if is_missing(&path) {
-            return Err(StoreError::NoData { dir: dir.to_owned() });
+            return Self::holding([None, directory], dir);
         }
         // NFS locks only files that are open for writing.
         let file = File::options().read(true).write(true).open(&path).or_else(|_| File::open(&path));
         let file = file.map_err(failed("open the lock file", &path))?;
         lock(&file, dir)?;
-        Self::holding(file, dir)
+        Self::holding([Some(FileLock(file)), directory], dir)
     }
 
-    fn holding(file: File, dir: &Path) -> Result<Self, StoreError> {
-        let lock = Self { dir: dir.to_owned(), _file: FileLock(file), folder: OnceLock::new() };
+    fn holding(locks: [Option<FileLock>; 2], dir: &Path) -> Result<Self, StoreError> {
+        let lock = Self { dir: dir.to_owned(), _locks: locks, files: WatchedFiles::default(), folder: OnceLock::new() };
         check_access(dir)?;
         lock.lock_folder()?;
         Ok(lock)
@@ -95,7 +104,8 @@ impl DirectoryLock {
     /// Returns an error unless this process may change the files.
     pub(super) fn check_writable(&self) -> Result<(), StoreError> {
         let path = self.dir.join(LOCK_FILE);
-        File::options().write(true).open(&path).map(drop).map_err(failed("open the lock file", &path))
+        let opened = File::options().write(true).create(true).truncate(false).open(&path);
+        opened.map(drop).map_err(failed("open the lock file", &path))
     }
 
     /// Returns the directory.
@@ -106,10 +116,34 @@ impl DirectoryLock {
 }
 
 /// Creates a private directory with its parents, whose names survive a power failure.
-fn create_durably(dir: &Path) -> std::io::Result<()> {
+pub(super) fn create_durably(dir: &Path) -> std::io::Result<()> {
     let new: Vec<_> = dir.ancestors().take_while(|part| part.file_name().is_some() && !part.exists()).collect();
     create_private_directory(dir)?;
     new.into_iter().try_for_each(|part| sync_directory(directory_of(part)))
+}
+
+/// Returns whether `dir` is a data directory. Operators delete lock files after a crash, so any file counts whose
+/// name only a node would choose.
+pub(super) fn has_data(dir: &Path) -> bool {
+    let names = [LOCK_FILE, StoreFile::Blocks.name(), StoreFile::Ledger.name(), "ledger.reserve"];
+    names.iter().any(|name| !is_missing(&dir.join(name)))
+        || super::segment_files(dir).is_ok_and(|segments| !segments.is_empty())
+        || super::snapshots::retained::files_in(dir).next().is_some()
+}
+
+/// Locks the directory itself, if the system can. Fails if a node runs in it whose lock file was deleted.
+fn lock_directory(dir: &Path) -> Result<Option<FileLock>, StoreError> {
+    let try_lock = |path: &Path| match File::open(path).map(|file| (file.try_lock(), file)) {
+        Ok((Ok(()), file)) => Ok(Some(FileLock(file))),
+        Ok((Err(TryLockError::WouldBlock), _)) => Err(StoreError::InUse { dir: dir.to_owned() }),
+        _ => Ok(None),
+    };
+    let directory = try_lock(dir)?;
+    if is_missing(&dir.join(LOCK_FILE)) {
+        // Earlier releases do not lock the directory, but their databases.
+        try_lock(&dir.join(StoreFile::Ledger.name()))?;
+    }
+    Ok(directory)
 }
 
 fn lock(file: &File, dir: &Path) -> Result<(), StoreError> {
@@ -166,7 +200,9 @@ fn foreign_file(dir: &Path) -> std::io::Result<Option<String>> {
         let name = PathBuf::from(entry?.file_name());
         let suffix = name.extension().and_then(|suffix| suffix.to_str()).unwrap_or_default();
         let is_of_disk = name == Path::new(NEW_DISK) || name.to_string_lossy().starts_with('.');
-        if !is_of_disk && !EARLY_SUFFIXES.contains(&suffix) {
+        let is_empty_folder = [super::SEGMENT_FOLDER, "snapshots"].iter().any(|folder| name == Path::new(folder))
+            && dir.join(&name).read_dir().is_ok_and(|mut entries| entries.next().is_none());
+        if !is_of_disk && !is_empty_folder && !EARLY_SUFFIXES.contains(&suffix) {
             foreign.push(name.to_string_lossy().into_owned());
         }
     }

@@ -30,10 +30,9 @@ pub enum StoreError {
     },
     /// The directory is neither empty nor a TimeCoin data directory.
     #[error(
-        "the directory {} is not a TimeCoin data directory: it has no {} file, but holds {found:?}; choose an empty or \
-         new directory",
-        dir.display(),
-        super::directory::LOCK_FILE
+        "the directory {} is not a TimeCoin data directory: it holds {found:?}, but no database, blocks or snapshots. \
+         Correct node.data_dir if the data is elsewhere; for a new node, choose an empty or new directory",
+        dir.display()
     )]
     Foreign {
         /// The directory.
@@ -183,7 +182,7 @@ pub enum StoreError {
         free_bytes: u64,
     },
     /// An I/O error outside the databases.
-    #[error("cannot {what} {}: {source}", path.display())]
+    #[error("cannot {what} {}: {source}{}", path.display(), full_disk_advice(source).unwrap_or_default())]
     Io {
         /// The failed operation, such as "create the directory".
         what: &'static str,
@@ -193,7 +192,7 @@ pub enum StoreError {
         source: std::io::Error,
     },
     /// A database error, usually from a failing or full disk.
-    #[error("{file} failed: {source}")]
+    #[error("{file} failed: {source}{}", database_advice(source))]
     Database {
         /// The file.
         file: StoreFile,
@@ -217,6 +216,19 @@ pub enum StoreError {
     /// A new directory cannot be initialized, because the genesis description is invalid.
     #[error("the genesis description is unusable: {0}")]
     Genesis(#[from] GenesisError),
+}
+
+/// Returns the end of a message if `error` means that a disk has no room, for bytes or for files.
+fn full_disk_advice(error: &io::Error) -> Option<&'static str> {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded).then_some(
+        "; its disk is full. Nothing is lost: free some space or inodes (`df`, `df -i`), but never delete the vote \
+         history, and start again",
+    )
+}
+
+fn database_advice(error: &redb::Error) -> &'static str {
+    let redb::Error::Io(error) = error else { return "" };
+    full_disk_advice(error).unwrap_or("; check its disk (`dmesg`), keep the file, and start again")
 }
 
 impl StoreError {
@@ -359,6 +371,12 @@ impl fmt::Display for StoreFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_write_to_a_full_disk_has_a_remedy_d_23() {
+        let message = StoreFile::History.failed(io::Error::from(ErrorKind::StorageFull)).to_string();
+        assert!(message.contains("its disk is full. Nothing is lost: free some space"), "{message}");
+    }
 
     /// The advice was to remove the vote history, and `timed db repair` deleted the other files.
     #[test]

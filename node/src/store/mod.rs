@@ -40,6 +40,7 @@
 //! | `journal` | the write-ahead log, and the commands for vote histories |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
 //! | `open`, `maintenance` | the start of a node, and `timed db` |
+//! | `watched_files` | files that are moved or deleted while the node runs |
 
 mod block_repair;
 mod blocks;
@@ -54,16 +55,19 @@ mod journal;
 mod ledger;
 mod maintenance;
 mod open;
+mod open_file;
 mod prune;
 mod reader;
 mod remains;
 mod rename;
 mod snapshots;
+mod watched_files;
 
 #[doc(no_inline)]
 pub use crate::compat::store::{Upkeep, UpkeepReport};
 pub use blocks::Heights;
 pub use blocks::folder::SegmentFolder;
+pub(crate) use blocks::listing::SegmentListing;
 pub(crate) use blocks::{damage::DAMAGE_FILE, folder::FOLDER as SEGMENT_FOLDER, folder::segment_files};
 pub use database::guard::is_panic_caught;
 pub use directory::{DirectoryLock, LOCK_FILE};
@@ -74,9 +78,10 @@ pub use journal::history::{HistoryAt, HistoryHead, Voted};
 pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
-pub(crate) use journal::history_files::{check_history, peek_history};
+pub(crate) use journal::history_files::{check_history, newer_history, peek_history};
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
+pub(crate) use journal::{history_disk::rescue_names, last_signed::LAST_SIGNED_FILE};
 pub use ledger::LedgerStore;
 pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;
@@ -92,3 +97,4 @@ pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
+pub(crate) use watched_files::WatchedFiles;

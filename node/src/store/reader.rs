@@ -6,7 +6,10 @@ use super::ledger::overlay::Overlay;
 use super::ledger::published::Published;
 use super::ledger::{headers, memos};
 use super::snapshots::adoption;
-use super::{Rank, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, block_repair, prune};
+use super::{
+    Rank, SegmentListing, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, WatchedFiles,
+    block_repair, prune,
+};
 use arc_swap::ArcSwapOption;
 use std::path::Path;
 use std::sync::Arc;
@@ -148,6 +151,16 @@ impl ChainReader {
     /// Returns the numbers of the segments that are missing or were cut short. Reads no block.
     pub(crate) fn lost_segments(&self) -> Vec<u64> {
         self.blocks.lost_segments()
+    }
+
+    /// Returns the files that the node writes, unless they are on custom backends.
+    pub(crate) fn files(&self) -> Option<&WatchedFiles> {
+        self.lock.as_ref().map(|lock| &lock.files)
+    }
+
+    /// Lists a damaged block for each segment that was lost since `listing` was last used.
+    pub(crate) fn check_segments(&self, listing: &mut SegmentListing) {
+        self.dir().into_iter().flat_map(|dir| listing.changes(dir)).for_each(|number| self.blocks.check_end(number));
     }
 
     /// Reads all blocks of a segment, and lists the damaged ones.

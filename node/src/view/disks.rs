@@ -1,8 +1,9 @@
 //! The state of the node's disks, which readers get even while a disk hangs.
 
-use crate::bounds::{DISK_HANG_MS_MIN, DISK_READ_WAIT_MS_MAX};
+use crate::bounds::DISK_READ_WAIT_MS_MAX;
 use crate::mutex::lock;
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use dashmap::DashMap;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -25,6 +26,10 @@ pub(crate) struct Disks {
     pub(crate) data: DiskRead<DataRead>,
     /// Free space on the disk of the vote history at the last check.
     pub(crate) history_free_bytes: ArcSwapOption<u64>,
+    /// Paths beside which no file can be created, each with the cause and the remedy.
+    pub(crate) unwritable: DashMap<PathBuf, String>,
+    /// Warnings about keys and other files that the next start would miss.
+    pub(crate) missing_files: ArcSwap<Vec<String>>,
 }
 
 impl Disks {
@@ -45,12 +50,12 @@ impl Disks {
 
     /// Returns whether a write or a read hangs.
     pub(crate) fn is_any_hung(&self) -> bool {
-        !lock(&self.hung).is_empty() || self.data.is_hung()
+        !lock(&self.hung).is_empty()
     }
 }
 
 /// A repeated read that may hang. It occupies at most one thread, and callers wait only briefly.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct DiskRead<T> {
     progress: Arc<Mutex<Progress<T>>>,
     ended: Arc<Condvar>,
@@ -90,8 +95,10 @@ impl<T: Clone + Send + 'static> DiskRead<T> {
         waiting.unwrap_or_else(PoisonError::into_inner).0.last.clone()
     }
 
-    /// Returns whether the read in progress has taken so long that the disk counts as hung.
-    pub(crate) fn is_hung(&self) -> bool {
-        lock(&self.progress).since.is_some_and(|since| since.elapsed() >= Duration::from_millis(DISK_HANG_MS_MIN))
+    /// Waits for the end of the read in progress, however long that takes.
+    pub(crate) fn join(&self) {
+        let progress = lock(&self.progress);
+        let since = progress.since;
+        drop(self.ended.wait_while(progress, |progress| since.is_some() && progress.since == since));
     }
 }

@@ -79,8 +79,9 @@ use crate::store::{ChainReader, KeptSnapshots, StoreError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
 use libp2p::{Multiaddr, PeerId};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::EvidenceKind;
@@ -119,6 +120,8 @@ pub struct View {
     pub started_at: Time,
     /// Validators that the operator listed in `metrics.watch`.
     pub watched: ArcSwap<Vec<WatchedValidator>>,
+    /// The configuration file, if the node has one.
+    pub(crate) config_file: OnceLock<PathBuf>,
     clock: Clock,
 
     // Written by the driver (`driver/readers.rs`), after the turn is durable.
@@ -171,6 +174,8 @@ pub struct View {
     // Written by validator discovery and its directory (`masternodes/`).
     /// Validators' nodes.
     pub masternodes: DashMap<PublicKey, MasternodeEntry>,
+    /// The last announcement that another node has signed with this node's validator key, and its arrival.
+    pub(crate) key_elsewhere: ArcSwapOption<(MasternodeEntry, Instant)>,
     /// Number of times that this node has lost its last peer.
     pub(crate) isolations: Counter,
     /// Offset of the local clock from the validators', in milliseconds. Positive if ahead.
@@ -269,6 +274,8 @@ impl View {
             bootstrap: Arc::default(),
             relay_needs: Arc::default(),
             masternodes: DashMap::new(),
+            key_elsewhere: ArcSwapOption::empty(),
+            config_file: OnceLock::new(),
             isolations: Counter::default(),
             heard: DashMap::new(),
             accused: DashMap::new(),
@@ -319,6 +326,16 @@ impl View {
     /// Returns whether a snapshot must exist between the heights `own` and `peers`.
     pub(crate) fn is_far_below(&self, own: Height, peers: Height) -> bool {
         peers.0 >= own.0.saturating_add(KeptSnapshots::distance(&self.genesis))
+    }
+
+    /// Returns the reason for which the driver waits for its storage, if it does. Public pages show this text, so
+    /// it has no path.
+    pub(crate) fn storage_stall(&self) -> Option<&'static str> {
+        if self.disks.is_any_hung() {
+            return Some("its disk hangs; `timed healthcheck` names it");
+        }
+        let is_paused = self.chain.files()?.is_paused();
+        is_paused.then_some("its files were moved or deleted; read `timed healthcheck` before you stop it")
     }
 
     /// Returns the time on a clock that never goes back.

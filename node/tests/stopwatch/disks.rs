@@ -79,6 +79,48 @@ fn a_hung_vote_history_is_named_within_15_s() {
     hang(&network, &network.path("votes"), &network.path("votes/history"));
 }
 
+/// Regression test: the node's timer began after the admission, so `send --wait 3` took 32 s.
+#[test]
+fn a_time_limit_covers_a_payment_to_a_hung_or_stopped_node() {
+    let network = network();
+    let node = start(&network, &network.path("votes"), None);
+    let send = |seconds_max: u64| {
+        let mut cli = command(env!("CARGO_BIN_EXE_time-cli"));
+        cli.args(["--rpc", node.rpc(), "--cookie=node-1/data/rpc.cookie", "--mnemonic-file=mnemonic.txt"]);
+        cli.args(["--state-dir=state", "send", "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3", "5", "--wait=3"]);
+        let begin = Instant::now();
+        let ran = run(cli.current_dir(network.path("")));
+        assert!(begin.elapsed().as_secs() < seconds_max, "{:?}: {}", begin.elapsed(), ran.err);
+        ran
+    };
+    send(8).fails_with("the node did not finish in time");
+    node.await_health("its disk hangs");
+    send(8).fails_with("waiting: this node is stuck: its disk hangs");
+    node.process.signal("-STOP");
+    send(10).fails_with("no node answers");
+    node.process.signal("-CONT");
+    std::fs::remove_file(network.path("hang")).unwrap();
+    node.await_ready();
+    assert!(send(8).ok().out.contains("earlier try"));
+}
+
+/// Regression test: the time for which the process had not run counted against the probe of the disk.
+#[test]
+fn a_node_without_processor_time_does_not_blame_its_disk() {
+    let network = network();
+    let node = start(&network, &network.path("votes"), None);
+    let descriptors = || std::fs::read_dir(format!("/proc/{}/fd", node.process.id())).unwrap().flatten();
+    let is_probe = |file: std::path::PathBuf| file.starts_with(network.path("votes")) && !file.ends_with("history");
+    until("a probe", || descriptors().any(|descriptor| descriptor.path().read_link().is_ok_and(is_probe)));
+    node.process.signal("-STOP");
+    std::thread::sleep(Duration::from_secs(9));
+    node.process.signal("-CONT");
+    assert!(!node.await_health("database").contains("hangs"));
+    std::fs::remove_file(network.path("hang")).unwrap();
+    node.await_blocks(2);
+    assert!(!network.log("node-1").contains("hangs"));
+}
+
 /// Regression test: a stop had two seconds, so an idle node exited with 1.
 #[test]
 fn a_stop_with_syncs_of_300_ms_is_clean_and_names_the_disk() {

@@ -54,7 +54,7 @@ impl BondArgs {
             .map(SecretKey::public)
             .or(self.validator)
             .ok_or_else(|| Error::input("name the validator"))?;
-        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        let wallet = self.fee.open(source, node, output).await?;
         let name = self.validator_key.as_ref().map_or_else(|| key.to_string(), |path| path.display().to_string());
         network_key::check(key, &name, wallet.chain()).await?;
         output.detail(&format!("bonding for validator key {key}"));

@@ -2,6 +2,7 @@
 
 use super::definition::Definition;
 use super::output::Output;
+use crate::client::CALL_TIMEOUT;
 use crate::text::{clean_path, clean_text};
 use crate::{Client, Error, Trust};
 use clap::Args;
@@ -9,6 +10,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::trust::Checkpoint;
+
+/// Shortest timeout of a call. A first call with TLS takes four round trips, which may last 1.5 s each.
+const CALL_TIMEOUT_MIN: Duration = Duration::from_secs(8);
 
 /// Options for connecting to the node.
 #[derive(Clone, Debug, Args)]
@@ -34,9 +38,18 @@ pub struct NodeArgs {
     /// A recent block from a source that you trust. A mainnet needs one after a long pause.
     #[arg(long, value_name = "HEIGHT:HASH:TIME_MS", global = true, help_heading = "Node")]
     pub trust: Option<Checkpoint>,
+    /// The timeout of a call, if the command has a time limit that is shorter than the usual one.
+    #[arg(skip)]
+    call_timeout: Option<Duration>,
 }
 
 impl NodeArgs {
+    /// Returns these options for a command that waits for `seconds`, so that a silent node does not outlast them.
+    pub fn within(&self, seconds: u64) -> Self {
+        let timeout = Duration::from_secs(seconds).clamp(CALL_TIMEOUT_MIN, CALL_TIMEOUT);
+        Self { call_timeout: (seconds > 0).then_some(timeout), ..self.clone() }
+    }
+
     pub fn client(&self, output: Output) -> Result<Client, Error> {
         self.waiting_client(Duration::ZERO, output)
     }
@@ -49,7 +62,9 @@ impl NodeArgs {
         let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
         let list = list.replace(", ", " ").replace(",http", " http").replace(",ws", " ws");
         let cookies = self.cookie.iter().map(|file| Some(file.as_path())).chain(std::iter::repeat(None));
-        Ok(Client::with_nodes(list.split_whitespace().zip(cookies), wait)?.notifying(move |text| output.note(text)))
+        let mut client = Client::with_nodes(list.split_whitespace().zip(cookies), wait)?;
+        client.timeout = self.call_timeout.unwrap_or(client.timeout);
+        Ok(client.notifying(move |text| output.note(text)))
     }
 
     /// Returns the hash that `--genesis` names, and its genesis file if that is at hand.

@@ -1,7 +1,9 @@
 //! The options and the output of all commands that pay.
 
 use super::draft_file::DraftFile;
+use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
+use super::source::WalletSource;
 use super::terminal::agrees;
 use crate::send::is_cancellation;
 use crate::text::clean_text;
@@ -71,6 +73,11 @@ pub fn id(text: &str) -> Result<String, &'static str> {
 }
 
 impl FeeArgs {
+    /// Unlocks the wallet for a payment with these options.
+    pub async fn open(&self, source: &WalletSource, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
+        source.open_for(self.id.as_deref(), &node.within(self.wait), output).await
+    }
+
     pub fn apply(&self, order: Order) -> Order {
         Order {
             id: self.id.clone(),

@@ -124,7 +124,7 @@ impl PayArgs {
                 "this request has no reference; a shell cuts a link at its first & unless it is in quotation marks",
             );
         }
-        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        let wallet = self.fee.open(source, node, output).await?;
         let address = wallet.chain().address(&wallet.chain().owner((*to, *network))?);
         let payee = if label.is_empty() { address.clone() } else { format!("{label:?}, {address}") };
         let part = if self.rest { "the rest of " } else { "" };

@@ -44,7 +44,7 @@ impl SendArgs {
         let is_all = clean_text(&self.amount).eq_ignore_ascii_case("all");
         let order = if is_all { Order::everything(address.0) } else { Order::new(address.0, amount(&self.amount)?) };
         let order = order.with_memo(self.memo.as_str());
-        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        let wallet = self.fee.open(source, node, output).await?;
         wallet.chain().owner(address)?;
         let printer = &mut Printer::new(output);
         let mut paid = self.fee.pay(&wallet, order.clone(), printer).await?;
@@ -104,7 +104,7 @@ impl SendManyArgs {
         let bytes = File::open(&self.file).and_then(read_bytes).map_err(Error::io("read", &self.file))?;
         // Excel saves CSV in a legacy encoding. Addresses and amounts are ASCII in all of them.
         let text = decode(&bytes).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect::<String>().into());
-        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        let wallet = self.fee.open(source, node, output).await?;
         let chain = wallet.chain();
         let PayeeList { payees, amount_column, ignored_columns, .. } =
             read_payees(&text, chain.network().kind, self.amount_column.as_deref())
@@ -185,7 +185,7 @@ impl RefundArgs {
     }
 
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let wallet = source.open_for(self.fee.id.as_deref(), node, output).await?;
+        let wallet = self.fee.open(source, node, output).await?;
         let mut order = wallet.refund(self.txid, self.amount).await?;
         order.rest = self.rest;
         if self.amount.is_none() {

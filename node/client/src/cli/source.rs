@@ -177,7 +177,7 @@ impl WalletSource {
                  twice; name one with --state-dir",
             );
         }
-        chain.network().warn_if_behind(output);
+        warn_if_not_current(&chain, output).await;
         Ok(Connected { chain, keys: file.map_or(Keys::Given(keys), Keys::File), home, state })
     }
 
@@ -222,7 +222,7 @@ impl WalletSource {
         if given.genesis.is_none() && kind != NetworkKind::Devnet {
             output.note("the node is believed about which network it is on; pin the network with --genesis");
         }
-        chain.network().warn_if_behind(output);
+        warn_if_not_current(&chain, output).await;
         Ok(chain)
     }
 
@@ -261,6 +261,27 @@ impl WalletSource {
         wallet.journal.others = state.others;
         Ok(wallet)
     }
+}
+
+/// Warns of a node that was not current at the connection, with the cause that the node gives.
+async fn warn_if_not_current(chain: &Chain, output: Output) {
+    let network = chain.network();
+    if !network.is_behind || output.json {
+        return;
+    }
+    let warnings = chain.client().batch(Vec::new()).await.map(|(view, _)| view.info.warnings).unwrap_or_default();
+    let failed = |check: &str| warnings.iter().find_map(|warning| warning.strip_prefix(check));
+    let cause = match failed("sync: ") {
+        Some(state) if state.starts_with("stuck") || state.starts_with("holding") => {
+            format!("this node is {}", crate::text::printable(state))
+        }
+        None if failed("quorum: ").is_some() => {
+            "this node hears too few validators, so the network has halted or the node cannot reach it".to_owned()
+        }
+        None if failed("tip: ").is_some() => "the network has halted, although its validators are online".to_owned(),
+        _ => return network.warn_if_behind(output),
+    };
+    output.note(&format!("{cause}; its last block is {}, and it may not know later payments", network.blocks));
 }
 
 /// Makes a wallet's payments count on the network that `--genesis` is about to move it to.

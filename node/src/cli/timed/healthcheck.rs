@@ -5,6 +5,9 @@ use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::remedy::completed;
 use crate::exit::Exit;
+use crate::metrics::{IDENTITY_HEADER, identity};
+use crate::node::keypair;
+use crate::wallet::read_key;
 use clap::Args;
 use serde_json::json;
 use std::io::{Error, ErrorKind};
@@ -36,12 +39,23 @@ pub struct HealthcheckArgs {
 impl HealthcheckArgs {
     /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
-        let url = self.target()?;
+        let (url, expected) = self.target()?;
         let (host, path) = split(&url)?;
         let answer = tokio::time::timeout(Duration::from_secs(self.timeout), ask(host, path));
         let answer = answer.await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
-        let (status, body) = answer.map_err(|source| Failure::Unreachable { url: url.clone(), source })?;
-        let ready = (200..300).contains(&status);
+        let Answer { status, node, mut body } =
+            answer.map_err(|source| Failure::Unreachable { url: url.clone(), source })?;
+        let mut ready = (200..300).contains(&status);
+        if let Some(([peer, file], [own_peer, own_file])) = node.zip(expected)
+            && peer != own_peer
+            && file != own_file
+        {
+            ready = false;
+            body = format!(
+                "another node, {peer}, answers at {host}; the node of this configuration is {own_peer}. Give each node \
+                 a metrics.listen of its own"
+            );
+        }
         output.result(&json!({"url": url, "ready": ready, "status": status, "answer": body}), || {
             let reason =
                 if body.trim().is_empty() { format!("HTTP status {status}") } else { completed(&body.trim_end()) };
@@ -51,13 +65,19 @@ impl HealthcheckArgs {
         Ok(if ready { Exit::Ok } else { Exit::Runtime })
     }
 
-    fn target(&self) -> Result<String, Failure> {
+    /// Returns the URL, and the identity of the node that must answer, if `--config` names one whose key is readable.
+    fn target(&self) -> Result<(String, Option<[String; 2]>), Failure> {
         if let Some(url) = &self.url {
-            return Ok(url.clone());
+            return Ok((url.clone(), None));
         }
-        let listen = FileFlags::of_file(self.config.clone()).read()?.metrics.ok_or(Misuse::MetricsOff)?;
+        let config = FileFlags::of_file(self.config.clone()).read()?;
+        let listen = config.metrics.ok_or(Misuse::MetricsOff)?;
+        let expected = self.config.as_ref().filter(|_| config.node_key_file.is_file()).and_then(|file| {
+            let peer = keypair(&read_key(&config.node_key_file).ok()?).ok()?.public().to_peer_id();
+            Some(identity(peer, &file.canonicalize().ok()?))
+        });
         let path = if self.verbose { "healthz?verbose" } else { "readyz" };
-        Ok(format!("http://{}/{path}", super::own_address(listen)))
+        Ok((format!("http://{}/{path}", super::own_address(listen)), expected))
     }
 }
 
@@ -73,8 +93,15 @@ fn split(url: &str) -> Result<(&str, &str), Misuse> {
     Ok((host, if path.is_empty() { "/readyz" } else { path }))
 }
 
+struct Answer {
+    status: u16,
+    /// The identity of the node. Earlier releases do not tell it.
+    node: Option<[String; 2]>,
+    body: String,
+}
+
 /// Sends one HTTP/1.0 request and reads until the connection closes.
-async fn ask(host: &str, path: &str) -> Result<(u16, String), Error> {
+async fn ask(host: &str, path: &str) -> Result<Answer, Error> {
     let mut stream = TcpStream::connect(host).await?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes()).await?;
     let mut bytes = Vec::new();
@@ -83,7 +110,8 @@ async fn ask(host: &str, path: &str) -> Result<(u16, String), Error> {
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text.as_ref(), ""));
     let status = head.split_whitespace().nth(1).and_then(|status| status.parse().ok());
     let status = status.filter(|_| head.starts_with("HTTP/")).ok_or(ErrorKind::InvalidData)?;
-    Ok((status, body.to_owned()))
+    let node = head.lines().find_map(|line| line.strip_prefix(IDENTITY_HEADER)?.strip_prefix(": ")?.split_once(' '));
+    Ok(Answer { status, node: node.map(|(peer, file)| [peer, file].map(str::to_owned)), body: body.to_owned() })
 }
 
 #[cfg(test)]

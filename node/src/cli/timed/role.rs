@@ -4,9 +4,10 @@
 //! The file that records the last start also names the vote history. Backups and runs without the key
 //! look there to learn whether the validator has recorded its last block (`STORE.md` D-3).
 
-use crate::cli::failure::Misuse;
+use crate::cli::failure::{Failure, Misuse};
+use crate::cli::program::quoted;
 use crate::config::{Effective, NodeConfig, Origin};
-use crate::store::{HistoryHead, StoreFile, confirm_last_block, peek_history};
+use crate::store::{HistoryHead, StoreFile, confirm_last_block, newer_history, peek_history, rescue_names};
 use crate::wallet::replace_private;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -70,6 +71,21 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
         ));
     }
     Ok(())
+}
+
+/// Refuses an old copy of the vote history while the last run's is at hand (D-32). The start would disable signing,
+/// and so halt a small network.
+pub(super) fn check_history(config: &NodeConfig) -> Result<(), Failure> {
+    let Some(path) = configured_history(config).and_then(|path| path.canonicalize().ok()) else { return Ok(()) };
+    let last = last_history(&config.data_dir).unwrap_or_else(|| path.clone());
+    let others = rescue_names(&path).chain(rescue_names(&last)).chain([last.clone()]);
+    let others = others.filter_map(|other| other.canonicalize().ok()).filter(|other| *other != path);
+    let Some(newer) = newer_history(&path, others) else { return Ok(()) };
+    let [path, newer] = [path, newer].map(|path| quoted(&path.to_string_lossy()));
+    Err(Failure::input(format!(
+        "the vote history {path} is an old copy: the validator has voted on with {newer}. Make sure that no node runs \
+         with that file, run `mv {newer} {path}`, and start again"
+    )))
 }
 
 /// Lets a start without a key offer all blocks that the directory's validator has recorded (D-3).

@@ -31,8 +31,8 @@ impl ValidatorCommand {
         let mut status = client.call("masternodestatus", json!([])).await.map_err(|failure| match failure {
             // The usual advice is a flag of `time-cli`.
             RpcFailure::Access { .. } => Failure::input(format!(
-                "{failure}. Either another node uses this rpc.listen, or this node's rpc.cookie_file is missing; a \
-                 restart writes it again"
+                "{failure}. Either another node uses this rpc.listen, or this node's rpc.cookie_file is missing. A \
+                 restart writes it again, but first read `timed healthcheck --verbose`: other files may be gone too"
             )),
             failure => failure.into(),
         })?;

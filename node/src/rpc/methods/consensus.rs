@@ -230,6 +230,10 @@ fn status_sentence(
         (_, Some(launch)) => (format!("This node waits for the first block: {launch}."), false),
         _ => (facts.sentence(), facts.needs_bond(all)),
     };
+    let key_warning = crate::status::key_elsewhere::warning(&context.view);
+    for warning in crate::status::health::file_warnings(&context.view).chain(key_warning) {
+        status.push_str(&format!(" Warning: {warning}."));
+    }
     if let Some(warning) = crate::status::health::halt_warning(&context.view) {
         status.push_str(&format!(" Warning: {warning}."));
     }

@@ -6,11 +6,16 @@ use crate::rpc::bounds::{WAIT_MS_DEFAULT, WAIT_MS_MAX};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, Param, optional, required};
 use crate::view::Outcome;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use timecoin_api::{Explanation, FinalityWithReceipt};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// Time for which a call may exceed its timeout, so that one with a timeout of 0 is still carried out.
+const WORK_GRACE: Duration = Duration::from_secs(2);
 
 /// The parameter that includes the receipt in the response.
 const RECEIPT: Param = optional("receipt", "boolean", "true: include the receipt that proves finality (default false)");
@@ -67,22 +72,42 @@ async fn transaction_finality(context: Arc<Context>, args: Args) -> Result<Final
 
 async fn wait_transaction_finality(context: Arc<Context>, args: Args) -> Result<FinalityWithReceipt, RpcError> {
     let txid: Txid = args.required("txid")?;
-    let timeout = timeout(&args)?;
+    let deadline = deadline(&args)?;
     let wants_receipt = args.optional("receipt")?.unwrap_or(false);
-    let outcome = wait(&context, txid, timeout).await?;
-    with_receipt(&context, current_finality(&context, txid, &outcome), wants_receipt).await
+    let answer = async {
+        let outcome = wait(&context, txid, deadline).await?;
+        with_receipt(&context, current_finality(&context, txid, &outcome), wants_receipt).await
+    };
+    in_time(&context, txid, deadline, pin!(answer)).await
 }
 
-/// Returns the parameter [`TIMEOUT`].
-pub(super) fn timeout(args: &Args) -> Result<Duration, RpcError> {
+/// Returns the end of the time in the parameter [`TIMEOUT`].
+pub(super) fn deadline(args: &Args) -> Result<Instant, RpcError> {
     match args.optional(TIMEOUT.name)?.unwrap_or(WAIT_MS_DEFAULT) {
-        timeout_ms @ ..=WAIT_MS_MAX => Ok(Duration::from_millis(timeout_ms)),
+        timeout_ms @ ..=WAIT_MS_MAX => Ok(Instant::now() + Duration::from_millis(timeout_ms)),
         _ => Err(RpcError::out_of_range(TIMEOUT.name, &format!("up to {WAIT_MS_MAX} milliseconds"))),
     }
 }
 
+/// Ends a call shortly after its `deadline`, whatever it waits for. Admissions, lookups and receipts need the disk.
+pub(super) async fn in_time<T>(
+    context: &Context,
+    txid: Txid,
+    deadline: Instant,
+    answer: impl Future<Output = Result<T, RpcError>> + Unpin,
+) -> Result<T, RpcError> {
+    timeout_at(deadline + WORK_GRACE, answer).await.unwrap_or_else(|_| {
+        let status = context.recent_outcome(&txid).map_or("unknown", |outcome| status_name(&outcome.status).as_str());
+        let cause = context.view.storage_stall().unwrap_or("its disk or its processor is slow");
+        // Not "busy", which would promise that nothing was sent.
+        let hint = "the transaction may be or become final: repeat the call, here or at another node";
+        let error = RpcError::new(code::MISC, format!("the node did not finish in time: {cause}"), "timeout", hint);
+        Err(error.with("status", status).with("txid", txid.to_string()))
+    })
+}
+
 /// Waits until a transaction is final or rejected.
-pub(super) async fn wait(context: &Context, txid: Txid, timeout: Duration) -> Result<Outcome, RpcError> {
+pub(super) async fn wait(context: &Context, txid: Txid, deadline: Instant) -> Result<Outcome, RpcError> {
     // Register before the lookup, so that no event is missed in between.
     let mut waiting = context.waiters.join(txid).ok_or_else(too_many)?;
     if let Some(outcome) = context.look_up(txid).await?.filter(|outcome| is_terminal(&outcome.status)) {
@@ -91,7 +116,7 @@ pub(super) async fn wait(context: &Context, txid: Txid, timeout: Duration) -> Re
     tokio::select! {
         () = context.stop.cancelled() => Err(RpcError::stopping()),
         outcome = &mut waiting.outcome => outcome.map_err(|_| RpcError::stopping()),
-        () = tokio::time::sleep(timeout) => match context.look_up(txid).await? {
+        () = sleep_until(deadline) => match context.look_up(txid).await? {
             Some(outcome) if is_terminal(&outcome.status) => Ok(outcome),
             Some(outcome) => Err(timed_out(&outcome.status)),
             None => Err(RpcError::unknown_transaction()),

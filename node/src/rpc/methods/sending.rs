@@ -1,6 +1,6 @@
 //! Submits signed transactions, or tests whether they would be accepted.
 
-use super::finality::{timeout, wait};
+use super::finality::{deadline, in_time, wait};
 use super::pool::fee_rate;
 use super::receipts::SHORT;
 use crate::query::{RpcError, Shortfall, code, current_finality, submit_reason, with_receipt, with_short_receipt};
@@ -12,6 +12,7 @@ use crate::view::{Outcome, SubmitError};
 use futures::future::join_all;
 use serde_json::Value;
 use std::collections::HashSet;
+use std::pin::pin;
 use std::sync::Arc;
 use timecoin_api::{Failure, FinalityWithReceipt, Submission, Verdict};
 use timecoin_protocol::amount::Amount;
@@ -22,6 +23,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::fee_ceiling;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
+use tokio::time::Instant;
 
 const FEE_TOO_HIGH: &str = "fee-too-high";
 
@@ -35,10 +37,20 @@ pub(super) async fn send_raw_transaction(context: Arc<Context>, args: Args) -> R
 
 pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<FinalityWithReceipt, RpcError> {
     let transaction = decoded(&args.required("hex")?)?;
-    let timeout = timeout(&args)?;
-    let is_short = args.optional(SHORT.name)?.unwrap_or(false);
+    let deadline = deadline(&args)?;
     let txid = transaction.txid();
-    let height = match send(&context, transaction, Terms::of(&args)?).await {
+    in_time(&context, txid, deadline, pin!(send_until_final(&context, transaction, txid, deadline, &args))).await
+}
+
+async fn send_until_final(
+    context: &Context,
+    transaction: Transaction,
+    txid: Txid,
+    deadline: Instant,
+    args: &Args,
+) -> Result<FinalityWithReceipt, RpcError> {
+    let is_short = args.optional(SHORT.name)?.unwrap_or(false);
+    let height = match send(context, transaction, Terms::of(args)?).await {
         Ok(_) => None,
         Err(NotSent::Committed(height, _)) => Some(height),
         Err(not_sent) => return Err(not_sent.into_error()),
@@ -47,13 +59,13 @@ pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<F
     let outcome = match height {
         // The block may be pruned, so that waiting would find nothing.
         Some(height) => context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(height))),
-        None => wait(&context, txid, timeout).await.map_err(naming_txid)?,
+        None => wait(context, txid, deadline).await.map_err(naming_txid)?,
     };
-    let finality = current_finality(&context, txid, &outcome);
+    let finality = current_finality(context, txid, &outcome);
     let answer = if is_short {
-        with_short_receipt(&context, finality).await
+        with_short_receipt(context, finality).await
     } else {
-        with_receipt(&context, finality, true).await
+        with_receipt(context, finality, true).await
     };
     answer.map_err(naming_txid)
 }
@@ -124,7 +136,7 @@ fn busy(context: &Context, txid: Txid) -> NotSent {
 
 async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, NotSent> {
     let txid = transaction.txid();
-    context.check_not_holding()?;
+    context.check_admitting()?;
     let (view, body) = (&context.view, &transaction.body);
     let fee_rate = view.state.load().rules.limits().fee_rate_milli(
         body.fee().unwrap_or_default(),
@@ -225,7 +237,7 @@ pub(super) async fn test_mempool_accept(context: Arc<Context>, args: Args) -> Re
 
 async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<Amount>) -> Result<Verdict, RpcError> {
     let txid = transaction.txid();
-    context.check_not_holding()?;
+    context.check_admitting()?;
     let limit = fee_limit(context, &transaction, max_fee);
     let (admitted, refusal) = match context.submit(transaction, true).await {
         Ok(admitted) if admitted.fee > limit => {

@@ -115,7 +115,7 @@ fn is_silent(view: &View) -> impl Fn(&PublicKey) -> bool {
     let blocks = if is_halted { 0 } else { SILENCE_MS.div_ceil(interval_ms).max(SILENT_BLOCKS_MIN) };
     let expected = Height(next.0.saturating_sub(blocks));
     let is_following = SyncState::of(view) == SyncState::Following;
-    let hung_key = view.validator.filter(|_| view.disks.is_any_hung());
+    let hung_key = view.validator.filter(|_| view.storage_stall().is_some());
     move |key| hung_key == Some(*key) || (is_following && view.last_votes.is_below(key, expected))
 }
 

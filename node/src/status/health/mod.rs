@@ -5,6 +5,7 @@ mod margin;
 mod storage;
 
 pub(crate) use margin::{Margin, margin_warning};
+pub(crate) use storage::file_warnings;
 
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
@@ -56,6 +57,7 @@ impl Report {
     pub fn of(view: &View) -> Self {
         let mut checks = storage::checks(view);
         checks.extend(identity(view));
+        checks.extend(key(view));
         checks.extend(Facts::of(view).checks());
         checks.extend(margin::check(view));
         checks.extend(launch(view));
@@ -113,6 +115,11 @@ fn identity(view: &View) -> Option<Check> {
     let text = crate::status::quorum::duplicate_peer_id(view)?;
     let outcome = if Heard::of(view).is_quorum() { CheckStatus::Degraded } else { CheckStatus::Failed };
     Some(Check { name: "identity", outcome, text })
+}
+
+/// Warns if the validator key runs on another node too.
+fn key(view: &View) -> Option<Check> {
+    Some(Check { name: "key", outcome: CheckStatus::Degraded, text: crate::status::key_elsewhere::warning(view)? })
 }
 
 /// Returns the bootstrap addresses to which the last connection failed, each with the reason.

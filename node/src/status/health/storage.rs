@@ -1,16 +1,16 @@
-//! The checks `database`, `blocks` and `disk`. They answer even while a disk hangs.
+//! The checks `database`, `files`, `blocks` and `disk`. They answer even while a disk hangs.
 
 use super::check::{Check, CheckStatus};
 use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 use crate::platform::DiskSpace;
 use crate::store::{ChainReader, fullest_disk};
 use crate::view::{DataRead, View};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
-/// Returns `database`, `blocks` if some are damaged, and `disk` if the free space is known.
+/// Returns `database`, `files` if some are not in place, `blocks` if some are damaged, and `disk` if the free space is known.
 pub(super) fn checks(view: &View) -> Vec<Check> {
     let (chain, genesis) = (Arc::clone(&view.chain), Arc::clone(&view.genesis));
     let height = view.state.load().height;
@@ -18,7 +18,7 @@ pub(super) fn checks(view: &View) -> Vec<Check> {
         error: read_error(&chain, &genesis, height),
         fullest: chain.dir().and_then(fullest_disk),
     });
-    let space = history_disk(view).or_else(|| {
+    let space = unwritable(view).or_else(|| history_disk(view)).or_else(|| {
         let (free_bytes, path) = read.as_ref()?.fullest.as_ref()?;
         Some(disk(*free_bytes, Some(path.as_path()).filter(|path| Some(*path) != view.chain.dir())))
     });
@@ -28,15 +28,35 @@ pub(super) fn checks(view: &View) -> Vec<Check> {
         (None, Some(_)) => Check::new("database", true, "readable"),
         (None, None) => Check::new("database", true, "the first read is slow"),
     };
-    std::iter::once(database).chain(blocks(&view.chain)).chain(space).collect()
+    std::iter::once(database).chain(files(view)).chain(blocks(&view.chain)).chain(space).collect()
+}
+
+/// Returns the warnings about files that are gone or damaged. They name paths, so they are for the operator alone.
+pub(crate) fn file_warnings(view: &View) -> impl Iterator<Item = String> {
+    files(view).into_iter().chain(blocks(&view.chain)).map(|check| check.text)
+}
+
+/// Reports files that were moved, replaced or deleted (D-32). Fails if the node has paused for that.
+fn files(view: &View) -> Option<Check> {
+    let files = view.chain.files()?;
+    let warnings: Vec<String> = files.warnings().chain(view.disks.missing_files.load().iter().cloned()).collect();
+    let outcome = if files.is_paused() { CheckStatus::Failed } else { CheckStatus::Degraded };
+    (!warnings.is_empty()).then(|| Check { name: "files", outcome, text: warnings.join(". Also, ") })
+}
+
+/// Reports a disk that takes no new file, whatever its free space.
+fn unwritable(view: &View) -> Option<Check> {
+    let text = view.disks.unwritable.iter().map(|entry| entry.value().clone()).min()?;
+    Some(Check { name: "disk", outcome: CheckStatus::Degraded, text })
 }
 
 /// Reports damaged blocks (D-27). The node still serves everything else.
 fn blocks(chain: &ChainReader) -> Option<Check> {
     let damaged = Some(chain.damaged_blocks()).filter(|damaged| !damaged.is_empty())?;
     let text = format!(
-        "damaged on the disk: {damaged}; the node asks its peers for a copy. Check the disk; if this stays, name an \
-         archive peer in network.bootstrap"
+        "damaged on the disk: {damaged}; the node asks its peers for a copy. Check the disk, and put back any file that \
+         was moved out of blocks/. If this stays, name an archive peer in network.bootstrap; blocks that no peer and no \
+         backup has are lost"
     );
     Some(Check { name: "blocks", outcome: CheckStatus::Degraded, text })
 }
@@ -59,11 +79,7 @@ fn read_error(chain: &ChainReader, genesis: &Genesis, height: Height) -> Option<
 
 /// Returns the paths and the remedy if a disk hangs.
 fn hang(view: &View) -> Option<String> {
-    let mut places: Vec<PathBuf> = view.disks.hung();
-    if places.is_empty() && view.disks.data.is_hung() {
-        places.extend(view.chain.dir().and_then(|dir| std::path::absolute(dir).ok()));
-    }
-    let places: Vec<String> = places.iter().map(|place| place.display().to_string()).collect();
+    let places: Vec<String> = view.disks.hung().iter().map(|place| place.display().to_string()).collect();
     (!places.is_empty()).then(|| {
         format!("the disk with {} hangs; check it and its mount, the node resumes by itself", places.join(" and "))
     })

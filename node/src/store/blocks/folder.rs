@@ -100,16 +100,27 @@ impl SegmentFolder for InDirectory {
 
     fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>> {
         let path = self.dir.join(name_of(number));
+        // A repair must not put a new segment into the place of one that the operator can still bring back.
+        if self.lock.as_ref().is_some_and(|lock| !lock.files.check_data()) {
+            return Err(io::Error::other("the node's files were moved or deleted"));
+        }
         create_private_directory(directory_of(&path))?;
         self.lock.as_deref().map_or(Ok(()), DirectoryLock::lock_folder).map_err(io::Error::other)?;
         let file = File::options().read(true).write(true).create(true).truncate(false).open(&path)?;
         sync_directory(directory_of(&path))?;
         sync_directory(&self.dir)?;
+        if let Some(lock) = &self.lock {
+            lock.files.watch_segment(&path);
+        }
         backend(file)
     }
 
     fn remove(&self, number: u64) -> io::Result<()> {
-        if_exists(std::fs::remove_file(self.dir.join(name_of(number)))).map(drop)
+        let path = self.dir.join(name_of(number));
+        if let Some(lock) = &self.lock {
+            lock.files.forget_segment(&path);
+        }
+        if_exists(std::fs::remove_file(path)).map(drop)
     }
 
     fn numbers(&self) -> io::Result<Vec<u64>> {

@@ -8,6 +8,7 @@ pub(super) mod damage;
 mod files;
 pub(super) mod folder;
 mod heights;
+pub(super) mod listing;
 pub(super) mod segment;
 pub(super) mod segments;
 pub(super) mod table;
@@ -143,6 +144,15 @@ impl BlockStore {
                 .filter_map(move |number| Some(heights_of(number).next_back()?.min(last)))
         };
         self.kept().ranges().flat_map(ends).filter(|end| !self.files.has_place(*end)).map(number_of).collect()
+    }
+
+    /// Lists the last block of a segment if it is damaged. An older copy of the file lacks at least that one.
+    pub fn check_end(&self, number: u64) {
+        let Some(end) = heights_of(number).rfind(|height| self.has(*height)) else { return };
+        // It may have been pruned meanwhile.
+        if let Some(error) = self.read(end).err().filter(|_| self.has(end)) {
+            self.note_damage(end, error);
+        }
     }
 
     /// Lists all damaged blocks of the segment with this number, since damage seldom hits only one.

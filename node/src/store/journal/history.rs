@@ -46,7 +46,7 @@ fn is_by(batch: &VoteBatch, key: &PublicKey) -> bool {
     batch.voter == *key
 }
 
-fn is_own_vote(record: &Record, key: &PublicKey) -> bool {
+pub(super) fn is_own_vote(record: &Record, key: &PublicKey) -> bool {
     match record {
         Record::BlockVote(..) => true,
         Record::Sealed(seal) => seal.voter == *key,

@@ -75,6 +75,20 @@ pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
     peek(path)?.head?.history().cloned()
 }
 
+/// Returns the newest complete history among `others` of which the one at `path` is an older copy.
+pub(crate) fn newer_history(path: &Path, others: impl Iterator<Item = PathBuf>) -> Option<PathBuf> {
+    let progress = |history: &StoredJournal| {
+        let head = history.head.as_ref()?.history()?;
+        Some(((head.key, head.genesis), (head.voted, history.last_number())))
+    };
+    let newer = others.filter_map(|other| {
+        let (owner, further) = progress(&peek(&other).filter(StoredJournal::is_complete)?)?;
+        let (own_owner, own) = progress(&peek(path)?)?;
+        (owner == own_owner && further.0.is_some() && further > own).then_some((further, other))
+    });
+    newer.max().map(|(_, other)| other)
+}
+
 fn peek(path: &Path) -> Option<StoredJournal> {
     StoredJournal::read(StoreFile::History, Scratch::open(path).ok()??).ok()
 }
@@ -215,13 +229,18 @@ fn begin(history: &mut StoredJournal, key: PublicKey, doubt: Option<Cause>) -> R
 
 /// Opens and reads the file, which stays locked until the result is dropped.
 pub(in crate::store) fn open_file(path: &Path) -> Result<StoredJournal, StoreError> {
+    StoredJournal::read_file(StoreFile::History, lock_file(path)?)
+}
+
+/// Opens and locks the file.
+pub(in crate::store) fn lock_file(path: &Path) -> Result<File, StoreError> {
     let opening = |source| failed("open the vote history", path, source);
     let file = OpenOptions::new().read(true).write(true).open(path).map_err(|source| match source.kind() {
         std::io::ErrorKind::NotFound => StoreError::NoHistory { path: path.to_owned() },
         _ => opening(source),
     })?;
     match file.try_lock() {
-        Ok(()) => StoredJournal::read_file(StoreFile::History, file),
+        Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StoreError::HistoryInUse { path: path.to_owned() }),
         Err(TryLockError::Error(source)) => Err(opening(source)),
     }

@@ -1,7 +1,9 @@
 //! The journal: records that must be durable before messages are sent (`SPEC.md` D-1…D-4).
 
 pub(super) mod history;
+pub(super) mod history_disk;
 pub(super) mod history_files;
+pub(super) mod last_signed;
 mod log_file;
 pub(super) mod replay;
 pub(super) mod retirement;
@@ -10,12 +12,14 @@ pub(super) mod sync_times;
 use crate::store::blocks::BlockStore;
 use crate::store::directory::DirectoryLock;
 use crate::store::{StoreError, StoreFile, SyncTimes};
-use history::HistoryHead;
+use history::{HistoryHead, is_own_vote};
+use last_signed::LastSigned;
 use log_file::{Content, Entry, LogFile};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::fs::File;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::{Decode, Encode};
@@ -178,6 +182,12 @@ impl StoredJournal {
         })?
     }
 
+    /// Returns whether this is a vote history with which a validator would sign.
+    fn is_complete(&self) -> bool {
+        let head = self.head.as_ref().and_then(JournalHead::history);
+        head.is_some_and(|head| head.doubt.is_none() && !head.is_retired) && self.suspension().is_none()
+    }
+
     /// Returns the records of the log, without blocks.
     pub(super) fn records(&self) -> impl Iterator<Item = &Record> + Clone {
         self.items.iter().filter_map(|item| match item {
@@ -267,6 +277,7 @@ impl StoredJournal {
         mut self,
         blocks: Arc<BlockStore>,
         lock: Option<Arc<DirectoryLock>>,
+        last_signed: Option<LastSigned>,
     ) -> Result<(JournalFile, Vec<LogItem>), StoreError> {
         let head = self.filled_head()?.clone();
         let is_ahead = head.tip > blocks.tip();
@@ -274,7 +285,7 @@ impl StoredJournal {
         if is_ahead {
             self.keep_only_suspension();
         }
-        Ok((JournalFile { file: self.file, head, ahead, blocks, syncs: Arc::default(), _lock: lock }, self.items))
+        Ok((JournalFile { file: self.file, head, ahead, blocks, syncs: Arc::default(), last_signed, lock }, self.items))
     }
 }
 
@@ -306,7 +317,8 @@ pub struct JournalFile {
     ahead: Option<(Vec<Record>, Option<Suspension>)>,
     blocks: Arc<BlockStore>,
     syncs: Arc<SyncTimes>,
-    _lock: Option<Arc<DirectoryLock>>,
+    last_signed: Option<LastSigned>,
+    lock: Option<Arc<DirectoryLock>>,
 }
 
 impl JournalFile {
@@ -335,6 +347,12 @@ impl JournalFile {
     #[must_use]
     pub fn syncs(&self) -> Arc<SyncTimes> {
         Arc::clone(&self.syncs)
+    }
+
+    /// Returns a flag that is raised when another program has overwritten the log, which a compaction repairs.
+    pub(crate) fn overwritten_flag(&self) -> Arc<AtomicBool> {
+        let history = self.lock.as_ref().and_then(|lock| lock.files.history());
+        history.map(|history| Arc::clone(&history.is_overwritten)).unwrap_or_default()
     }
 
     fn write(
@@ -381,7 +399,13 @@ impl Journal for JournalFile {
     type Error = StoreError;
 
     fn append(&mut self, records: &[Record]) -> Result<(), StoreError> {
-        self.write(records, LogFile::append)
+        self.write(records, LogFile::append)?;
+        if let Some((last_signed, history)) = self.last_signed.as_ref().zip(self.head.history())
+            && records.iter().any(|record| is_own_vote(record, &history.key))
+        {
+            last_signed.write(self.head.tip, self.file.last_number());
+        }
+        Ok(())
     }
 }
 

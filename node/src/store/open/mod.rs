@@ -14,6 +14,8 @@ use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
+use super::journal::history_disk::HistoryDisk;
+use super::journal::last_signed::LastSigned;
 use super::journal::{JournalFile, Origin, Owner, StoredJournal, history_files, replay};
 use super::ledger::base::Base;
 use super::ledger::published::{CheckpointThread, Checkpoints, Published};
@@ -101,7 +103,9 @@ impl Store {
                     // A missing history disables signing (D-16).
                     history_files::create_file(&at.path, at.key, Some(Cause::Missing))?;
                 }
-                history_files::open_file(&at.path)?
+                let (disk, journal) = HistoryDisk::read(history_files::lock_file(&at.path)?, &at.path)?;
+                lock.files.watch_history(&disk);
+                journal
             }
             None => open_journal(dir)?,
         };
@@ -267,6 +271,12 @@ impl Files {
         let is_snapshot = begin.0 > 0 && begin == base.height() && begin == written.last;
         let are_from_others = is_snapshot || signer::was_away(files.signer()?, journal.filled_head()?);
         let lowest_fitting_tip = if is_snapshot { Height(0) } else { written.recorded(base.height()) };
+        let last_signed =
+            dir.zip(owner).map(|(dir, at)| LastSigned::open(dir, at.key, network, &journal)).transpose()?;
+        if let Some(real_tip) = last_signed.as_ref().and_then(|note| note.exposes(&journal)) {
+            tracing::warn!("the vote history is stale: it lacks a signature that this node has made");
+            journal.reset(last_durable(real_tip, written, base.height()), Cause::OlderThanBlocks)?;
+        }
         let (fit, tip) = fit::fit(&mut journal, written, base.height(), are_from_others)?;
         let blocks = base.blocks(files, tip)?;
         if let Some(file) = suspect {
@@ -291,7 +301,7 @@ impl Files {
         if fit == Fit::Ahead {
             past.doubt = Some(Cause::NewerThanBlocks);
         }
-        let (journal, log) = journal.opened(Arc::clone(&blocks), lock)?;
+        let (journal, log) = journal.opened(Arc::clone(&blocks), lock, last_signed)?;
         let records = replay::records(&blocks, log, state.height)?;
         Ok(Opened { journal, ledger, reader, state, last_commit, records, past })
     }

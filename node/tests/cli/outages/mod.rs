@@ -2,10 +2,12 @@
 #![cfg(unix)]
 
 mod archive;
+mod causes;
 mod cut_off;
 mod descriptors;
 mod halts;
 mod hosts;
+mod key_elsewhere;
 mod margin;
 mod no_source;
 mod sentries;

@@ -72,6 +72,46 @@ fn an_export_is_stale_if_a_later_block_has_a_precommit_of_its_key_d_16() {
     assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
 }
 
+/// Regression test: only the height was compared, and a sole validator asks no peer.
+#[test]
+fn a_copy_that_lacks_the_votes_of_one_payment_or_block_does_not_sign_d_33() {
+    for has_block in [false, true] {
+        let stopped = Stopped::at(3);
+        let mut running = start(&stopped);
+        let (copy, height) = (fs::read(&stopped.history.path).unwrap(), running.reader.tip());
+        let paid = running.pay(50).unwrap();
+        assert_eq!(running.reader.tip(), height);
+        running.run_to(height.0 + u64::from(has_block)).unwrap();
+        drop(running); // a crash
+        let real = fs::read(&stopped.history.path).unwrap();
+
+        fs::write(&stopped.history.path, copy).unwrap();
+        let signing = start(&stopped).consensus.engine().signing();
+        assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
+
+        fs::write(&stopped.history.path, real).unwrap();
+        let mut running = start(&stopped);
+        running.run_to(height.0 + 3).unwrap();
+        assert!(running.reader.transaction(&paid).unwrap().is_some());
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_vote_that_follows_the_deletion_of_its_history_survives_a_crash_d_32() {
+    let stopped = Stopped::at(3);
+    let mut running = start(&stopped);
+    let link = HistoryAt { path: stopped.data.with_extension("link"), ..stopped.history.clone() };
+    fs::hard_link(&stopped.history.path, &link.path).unwrap();
+    fs::remove_file(&stopped.history.path).unwrap();
+    let paid = running.pay(50).unwrap();
+    drop(running);
+    assert!(timecoin_node::store::show_history(&link).unwrap().unwrap().head.is_retired);
+    let mut running = start(&stopped);
+    running.run_to(8).unwrap();
+    assert!(running.reader.transaction(&paid).unwrap().is_some());
+}
+
 /// The key has no vote here, so no block could show that the backup is stale.
 #[test]
 fn only_the_first_start_after_an_import_accepts_newer_blocks_d_19() {

@@ -7,11 +7,11 @@ use crate::store::blocks::segments::Segments;
 use crate::store::blocks::table::{BLOCKS, META_BATCH, META_SIGNER, batch_in};
 use crate::store::database::LiveFile;
 use crate::store::database::schema::{META_GENESIS, META_SCHEMA};
-use crate::store::directory::{check_links, is_missing};
+use crate::store::directory::{check_links, has_data};
 use crate::store::journal::history_files::durable_head;
 use crate::store::ledger::base::first_of;
 use crate::store::ledger::tables::{META_PATH, META_STATE, decode};
-use crate::store::{LOCK_FILE, StoreError, StoreFile};
+use crate::store::{StoreError, StoreFile};
 use redb::TableHandle;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::codec::{Decode, Encode};
@@ -32,7 +32,7 @@ pub struct Source {
 
 impl Source {
     pub fn open(dir: &Path, history: Option<&Path>, network: GenesisHash) -> Result<Self, StoreError> {
-        if is_missing(&dir.join(LOCK_FILE)) {
+        if !has_data(dir) {
             return Err(StoreError::NoData { dir: dir.to_owned() });
         }
         check_links(dir)?;

@@ -111,3 +111,18 @@ fn a_deleted_segment_is_noticed_at_the_start_and_fetched_whole_d_27() {
     follower.stop("-TERM");
     chain.script(NAME, "timed db verify", 0);
 }
+
+#[test]
+fn an_old_segment_that_leaves_a_running_node_is_missed_without_a_read_d_32() {
+    let chain = long_chain(Layout::Segments);
+    let validator = Node::start(&mut chain.validator());
+    let script = |script: &str| chain.script("node-1", &format!("F=data/blocks/0000000000.blocks; {script}"), 0);
+    for mishap in ["mv $F away", "cp $F away; head -c 50000 $F >old; mv old $F"] {
+        script(mishap);
+        validator.await_health("put back any file that was moved out of blocks/");
+        assert!(chain.network.status("node-1", &validator).contains("no backup has are lost"));
+        validator.await_blocks(2);
+        script("mv away $F");
+        until("the blocks", || validator.metric("timecoin_damaged_blocks") == 0);
+    }
+}

@@ -1,0 +1,31 @@
+//! Notices older segments that are moved, replaced or deleted while the node runs (`STORE.md` D-32).
+
+use super::folder::{FOLDER, InDirectory, SegmentFolder, name_of};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::SystemTime;
+
+/// The segments of a data directory at the last look.
+#[derive(Debug, Default)]
+pub(crate) struct SegmentListing {
+    /// The date of the folder, which changes with any of its names. A year has 30,000 segments, too many to look at
+    /// every few seconds.
+    modified: Option<SystemTime>,
+    /// The number and date of each segment.
+    segments: BTreeSet<(u64, Option<SystemTime>)>,
+}
+
+impl SegmentListing {
+    /// Returns the numbers of the segments that have changed or vanished since the last call.
+    pub(in crate::store) fn changes(&mut self, dir: &Path) -> Vec<u64> {
+        let date_of = |name: &Path| dir.join(name).metadata().and_then(|file| file.modified()).ok();
+        let modified = date_of(Path::new(FOLDER));
+        if modified == self.modified {
+            return Vec::new();
+        }
+        let Ok(numbers) = InDirectory::new(dir).numbers() else { return Vec::new() };
+        let segments = numbers.into_iter().map(|number| (number, date_of(&name_of(number)))).collect();
+        let before = std::mem::replace(self, Self { modified, segments });
+        before.segments.difference(&self.segments).map(|(number, _)| *number).collect()
+    }
+}

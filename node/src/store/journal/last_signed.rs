@@ -1,0 +1,77 @@
+//! A note in the data directory of how far the vote history had come at its last signature (`STORE.md` D-33).
+//!
+//! The blocks expose a copy of the history only if it is two turns with blocks behind. Peers expose a later one
+//! (D-18), but a validator that is a quorum by itself asks none. The note exposes a copy that lacks a single vote.
+//!
+//! It is written between the history's sync and the release of the vote, but not synced: that would double the
+//! wait of each vote. So it is never ahead of the real history, and only a power failure can set it back.
+
+use super::{Origin, StoredJournal};
+use crate::store::StoreError;
+use crate::store::directory::failed;
+use redb::StorageBackend;
+use redb::backends::FileBackend;
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::validator::Height;
+
+/// Name of the note in the data directory.
+pub(crate) const LAST_SIGNED_FILE: &str = "last.signed";
+
+/// The history's tip, the entry's number, and a checksum.
+type Fields = [[u8; 8]; 3];
+
+/// The open note.
+#[derive(Debug)]
+pub(in crate::store) struct LastSigned {
+    file: FileBackend,
+    /// Key of the checksum, so that a note of another validator or network counts as none.
+    owner: [u8; 32],
+}
+
+impl LastSigned {
+    /// Opens or creates the note. If the operator has vouched for `history`, earlier signatures no longer count.
+    pub(in crate::store) fn open(
+        dir: &Path,
+        key: PublicKey,
+        network: GenesisHash,
+        history: &StoredJournal,
+    ) -> Result<Self, StoreError> {
+        let path = dir.join(LAST_SIGNED_FILE);
+        let is_void = history.origin() == Some(Origin::Vouched);
+        let open = || {
+            let file = File::options().read(true).write(true).create(true).truncate(is_void).open(&path)?;
+            if is_void {
+                file.sync_all()?;
+            }
+            FileBackend::new(file).map_err(io::Error::other)
+        };
+        Ok(Self { file: open().map_err(failed("open", &path))?, owner: blake3::keyed_hash(&network.0, &key.0).into() })
+    }
+
+    fn fields(&self, tip: Height, number: u64) -> Fields {
+        let (tip, number) = (tip.0.to_le_bytes(), number.to_le_bytes());
+        let hash = blake3::keyed_hash(&self.owner, [tip, number].as_flattened());
+        [tip, number, hash.as_bytes().first_chunk().copied().unwrap_or_default()]
+    }
+
+    /// Notes a durable entry with a signature of this validator.
+    pub(super) fn write(&self, tip: Height, number: u64) {
+        // An older note is still true, and the next block reports a failing disk.
+        let _ = self.file.write(0, self.fields(tip, number).as_flattened());
+    }
+
+    /// Returns the tip of the real history, if `history` would sign although it lacks the noted entry.
+    pub(in crate::store) fn exposes(&self, history: &StoredJournal) -> Option<Height> {
+        let mut fields = Fields::default();
+        self.file.read(0, fields.as_flattened_mut()).ok()?;
+        let [tip, number, _] = fields.map(u64::from_le_bytes);
+        let tip = Height(tip);
+        // A history that was begun anew has low numbers too, but it is complete only from a later block on.
+        let is_behind = history.head.as_ref()?.tip <= tip && history.last_number() < number;
+        (fields == self.fields(tip, number) && is_behind && history.is_complete()).then_some(tip)
+    }
+}

@@ -1,0 +1,199 @@
+//! The files of a running validator are moved, replaced and deleted in turn (`STORE.md` D-32).
+#![cfg(target_os = "linux")]
+
+use std::fs::{File, read_to_string};
+use std::time::{Duration, Instant};
+use timecoin_harness::{NetworkDirectory, Node, Ran, command, installed_path, poll, run, until};
+
+/// Scripts that act on the path `$F`.
+const MOVE: &str = "mv $F away";
+const DELETE: &str = "rm -r $F";
+/// The copy is outdated by the time that it arrives. A running node may delete a file while `cp` lists it.
+const REPLACE: &str = "cp -a $F copy || true; sleep 0.5; [ -f $F ] || rm -r $F; mv -T copy $F";
+const HISTORY: &str = "node-1/validator.key.history";
+
+/// The operator of `node-1`, without which no block is decided.
+struct Operator {
+    node: Node,
+    others: Vec<Node>,
+    network: NetworkDirectory,
+}
+
+fn start(network: &NetworkDirectory, peer: Option<&Node>) -> Node {
+    let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+    timed.args(["--json", "run", "--config=node-1/config.toml", "--listen=/ip4/127.0.0.1/udp/0/quic-v1"]);
+    timed.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
+    timed.args(peer.map(|peer| format!("--bootstrap={}", peer.address())));
+    let node = Node::start(timed.current_dir(network.path("")).stderr(File::create(network.path("log")).unwrap()));
+    node.await_ready();
+    node
+}
+
+impl Operator {
+    /// Starts a network whose blocks go to segments.
+    fn of(validators: u8) -> Self {
+        let network = NetworkDirectory::with_epochs(validators, 100_000);
+        let mut others: Vec<Node> = Vec::new();
+        for number in 2..=validators {
+            let mut timed = network.timed(&format!("node-{number}"));
+            others.push(Node::start(timed.args(others.first().map(|peer| format!("--bootstrap={}", peer.address())))));
+        }
+        let mut operator = Self { node: start(&network, others.first()), others, network };
+        operator.restart_after("timed db migrate --config node-1/config.toml");
+        operator
+    }
+
+    fn shell(&self, script: &str) -> Ran {
+        let mut shell = command("bash");
+        shell.args(["-euc", script]).current_dir(self.network.path("")).env("PATH", installed_path());
+        shell.env("TIMED_RPC__LISTEN", self.node.rpc().trim_start_matches("http://"));
+        run(shell.env("TIME_CLI_RPC", self.node.rpc()).env("TIME_CLI_COOKIE", "node-1/data/rpc.cookie"))
+    }
+
+    /// Causes a mishap, and returns the text of the check `files` once the log has it too, and it has all `parts`.
+    fn cause(&self, mishap: &str, parts: &[&str]) -> String {
+        self.shell(mishap).ok();
+        let begin = Instant::now();
+        let look = || {
+            let health = self.node.get("/healthz?verbose");
+            health.lines().find_map(|line| Some(line.split_once("] files: ")?.1.to_owned())).unwrap_or_default()
+        };
+        let told = poll(|| {
+            // The node may have looked in the middle of `rm -r`. It looks again four times a second.
+            let told = look();
+            std::thread::sleep(Duration::from_millis(600));
+            let log = read_to_string(self.network.path("log")).unwrap();
+            let is_told = parts.iter().all(|part| told.contains(part) && log.contains(part));
+            if is_told && told == look() { Ok(told) } else { Err(format!("{mishap}: {told}\n{log}")) }
+        });
+        assert!(begin.elapsed() < Duration::from_secs(10), "{mishap}: {:?}", begin.elapsed());
+        assert!(self.node.get("/metrics").contains("timecoin_health{check=\"files\"} 0\n"));
+        told
+    }
+
+    /// Runs the first command of a message.
+    fn follow(&self, told: &str) {
+        self.shell(told.split('`').nth(1).unwrap()).ok();
+    }
+
+    fn assert_status(&self, parts: &[&str]) {
+        let status = self.shell("timed validator status --config node-1/config.toml").ok().out;
+        assert!(parts.iter().all(|part| status.contains(part)), "{status}");
+    }
+
+    /// Waits until no file is missed, and the chain goes on.
+    fn await_calm(&self) {
+        until("the end of the warning", || !self.node.get("/healthz?verbose").contains("] files: "));
+        self.node.await_blocks(2);
+        for node in self.others.iter().chain([&self.node]) {
+            assert_eq!(
+                ["accused", "removed"].map(|it| node.metric(&format!("timecoin_offenders{{state=\"{it}\"}}"))),
+                [0, 0]
+            );
+        }
+    }
+
+    /// Restarts the node, which must have kept each block that it has shown. Otherwise it could sign another.
+    fn restart_after(&mut self, script: &str) {
+        let height = self.node.height();
+        self.node.process.stop("-TERM");
+        self.shell(script).ok();
+        let stored = self.shell("timed --json db stats --config node-1/config.toml").ok().json();
+        assert!(stored["last_block"].as_u64().unwrap_or_default() >= height, "{height}: {stored}");
+        self.node = start(&self.network, self.others.first());
+        self.await_calm();
+    }
+
+    fn restart(&mut self) {
+        self.restart_after("timed db verify --config node-1/config.toml");
+    }
+}
+
+fn lose_data(validators: u8) {
+    let mut operator = Operator::of(validators);
+    for name in ["/ledger.redb", "/blocks.redb", "/blocks/0000000000.blocks", "/blocks", ""] {
+        for mishap in [MOVE, REPLACE, DELETE] {
+            let path = format!("node-1/data{name}");
+            let what = if mishap == MOVE { "was moved to" } else { "no peer and no backup has are lost" };
+            let told = operator.cause(&format!("F={path}; {mishap}"), &[&path, what, "has paused"]);
+            assert!(!operator.node.is_ready());
+            if !name.is_empty() {
+                operator.assert_status(&["This node does not vote", &told]);
+            }
+            operator.follow(&told);
+            if mishap == MOVE { operator.await_calm() } else { operator.restart() }
+        }
+    }
+    operator.follow(&operator.cause("mv node-1 away", &["/node-1 was moved to"]));
+    operator.await_calm();
+}
+
+#[test]
+fn a_sole_validator_saves_each_file_of_its_data_d_32() {
+    lose_data(1);
+}
+
+#[test]
+fn one_of_three_validators_saves_each_file_of_its_data_d_32() {
+    lose_data(3);
+}
+
+/// Regression test: it was ready while it signed into a deleted file, and after a restart the chain halted.
+#[test]
+fn a_validator_votes_on_whatever_happens_to_its_history_d_32() {
+    for validators in [1, 3] {
+        let mut operator = Operator::of(validators);
+        for mishap in [MOVE, REPLACE] {
+            let told = operator.cause(&format!("F={HISTORY}; {mishap}"), &["would not find the vote history"]);
+            operator.node.await_blocks(2);
+            operator.assert_status(&["This node votes", &told]);
+            operator.follow(&told);
+            operator.await_calm();
+        }
+        for (mishap, what) in [(DELETE, "written it there again"), ("cp $F old; sleep 0.5; cp old $F", "overwritten")] {
+            operator.cause(&format!("F={HISTORY}; {mishap}"), &[what]);
+            operator.node.await_blocks(2);
+            // A clean stop would write the history anyway.
+            operator.node.process.kill();
+            operator.node = start(&operator.network, operator.others.first());
+            operator.await_calm();
+        }
+
+        // The operator reads no warning, and restarts with the stale copy.
+        let refused_start =
+            "timed --config node-1/config.toml 2>said && exit 1; eval \"$(grep -o '`mv .*`' said | tr -d '`')\"";
+        operator.cause(&format!("F={HISTORY}; {REPLACE}"), &["rescued-1"]);
+        operator.restart_after(refused_start);
+        operator.cause(&format!("mkdir disk; cp -p {HISTORY} disk/votes; rm {HISTORY}"), &["moved to another disk"]);
+        let configure = r#"sed -i '/^.validator.$/a history_file = "../disk/votes"' node-1/config.toml"#;
+        operator.restart_after(&format!("{configure}; {refused_start}"));
+
+        operator.cause("mv disk gone; touch disk; rm -r gone", &["cannot be written again", "has paused"]);
+        assert!(!operator.node.is_ready());
+        operator.cause("rm disk", &["written it there again"]);
+        operator.restart();
+    }
+}
+
+#[test]
+fn a_validator_misses_the_files_of_its_next_start_and_writes_no_key_d_32() {
+    let mut operator = Operator::of(1);
+    operator
+        .shell("mkdir backup; cp -a node-1 genesis.toml backup || true; timed init --output other --validators 1")
+        .ok();
+    let files =
+        ["node-1/validator.key", "node-1/node.key", "genesis.toml", "node-1/config.toml", "node-1/data/rpc.cookie"];
+    for (mishap, count) in [("mv $F $F.away", 5), ("cp other/$F $F", 3), (DELETE, 5)] {
+        let for_each = |script: &str| format!("for F in {}; do {script}; done", files[..count].join(" "));
+        let told = operator.cause(&for_each(mishap), &files[..count]);
+        assert!(told.contains("the key is lost when the node stops") && operator.node.is_ready(), "{told}");
+        operator.shell(&for_each("cmp -s backup/$F $F && exit 1; cp -p backup/$F $F")).ok();
+        operator.await_calm();
+    }
+    let lesser = ["LOCK", "last.signed", "ledger.reserve", "role.json"];
+    operator.shell(&format!("cd node-1/data; rm {}", lesser.join(" "))).ok();
+    let is_logged = |name| read_to_string(operator.network.path("log")).unwrap().contains(&format!("{name} was moved"));
+    until("a line for each", || lesser.into_iter().all(is_logged));
+    operator.restart();
+    operator.shell(&format!("cd node-1/data; ls {}", lesser.join(" "))).ok();
+}
