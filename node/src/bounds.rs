@@ -1,8 +1,8 @@
-//! All limits of the node, with units in their names, and what happens when each is reached.
-//! Protocol limits are in `timecoin_protocol::bounds`.
+//! The limits that a release has made public, or that several modules share. Each other one stands beside the code
+//! that it bounds, and the protocol's are in `timecoin_protocol::bounds`.
 
 #[doc(no_inline)]
-pub use crate::compat::bounds::NEWS_MAX;
+pub use EVENTS_MAX as NEWS_MAX;
 
 /// Capacity of the swarm's command queue. If it is full, gossip is dropped and requests fail.
 pub const NETWORK_COMMANDS_MAX: usize = 8_192;
@@ -10,32 +10,11 @@ pub const NETWORK_COMMANDS_MAX: usize = 8_192;
 pub const DRIVER_INPUTS_MAX: usize = 4_096;
 /// Maximum number of inputs per turn, and so per group commit.
 pub const TURN_INPUTS_MAX: usize = 256;
-/// Window in which the driver measures its load and its waits for a processor, in milliseconds.
-pub(crate) const TURN_LOAD_WINDOW_MS: u64 = 100;
-/// Pause between turns, as a multiple of the driver's mean wait for a processor. Measured with 4 and 12, the
-/// rate and the time to finality hardly differ.
-pub(crate) const TURN_PAUSE_PER_WAIT: u32 = 8;
-/// Maximum pause between turns. Twice as much gives no higher rate.
-pub(crate) const TURN_PAUSE_MAX: std::time::Duration = std::time::Duration::from_millis(8);
-/// Number of transactions from which a block is executed beside the driver.
-pub(crate) const EXECUTOR_TRANSACTIONS_MIN: usize = 32;
-/// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
-pub(crate) const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
-/// Minimum size charged for an unverified message, so tiny ones cannot fill the driver's queue.
-pub(crate) const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 /// Number of events a subscriber may lag behind. Beyond this, it loses the oldest and is notified.
 pub const EVENTS_MAX: usize = 32_768;
 const _: () = assert!(EVENTS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
-/// Maximum number of events that are sent to subscribers in a row.
-pub(crate) const EVENT_BATCH_MAX: usize = 1_024;
 /// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
 pub(crate) const EVENT_COUNT_INTERVAL_MS: u64 = 200;
-/// Maximum age at which statistics count a block that the peers had first, in milliseconds.
-pub(crate) const LIVE_BLOCK_AGE_MS_MAX: u64 = 5_000;
-/// Maximum number of late vote messages that wait for a common signature check.
-pub(crate) const LATE_VOTES_MAX: usize = 16;
-/// Maximum time that late votes wait for a common signature check, in milliseconds.
-pub(crate) const LATE_VOTES_MS_MAX: u64 = 50;
 /// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
 /// is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;
@@ -84,13 +63,6 @@ pub const SIGNATURES_CACHED_MAX: usize = 25_000;
 /// Number of votes and proposals in each of two generations, at 20 bytes each, 42 MB in all. A full
 /// generation ends early. A thousand validators at the maximum rate (F-6) send 600,000 in 30 s.
 pub const VOTES_SEEN_MAX: usize = 1_048_576;
-/// Number of txids and keys in each of two generations of short ids, about 4 MB in all (N-37).
-pub(crate) const SHORT_IDS_MAX: usize = 32_768;
-/// Number of short bundles that peers can request in full, of up to 17 kB each (N-37).
-pub(crate) const SHORT_BUNDLES_KEPT: usize = 128;
-/// Number of payers and payees up to which a pool transaction is indexed by each, at under 500
-/// bytes per entry. Larger transactions are read by every address query.
-pub(crate) const INDEXED_PARTIES_MAX: usize = 8;
 /// Number of outputs from which an owner's total is cached: under 0.1 MB per million outputs.
 pub const TOTAL_OUTPUTS_MIN: u64 = 1_000;
 
@@ -110,12 +82,6 @@ pub const SUBNET_CONNECTIONS_PER_SECOND_MAX: u32 = 4;
 /// Maximum number of request streams per connection. Covers both directions, plus streams that only
 /// one side has closed. Further streams are dropped.
 pub const REQUEST_STREAMS_MAX: usize = 2 * REQUESTS_PER_PEER_MAX + 32;
-/// Bytes of incomplete requests on one connection. When reached: further requests are refused.
-pub(crate) const ARRIVING_REQUESTS_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Bytes of a TCP connection that no stream has read. When reached: the socket is not read.
-pub(crate) const UNREAD_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Bytes per millisecond that leave [`UNREAD_BYTES_MAX`] unread: frame headers and dropped streams.
-pub(crate) const UNREAD_BYTES_FORGIVEN_PER_MS: usize = 128;
 /// Maximum number of unanswered requests from validators. Further ones are refused.
 pub const INBOUND_REQUESTS_MAX: usize = 4_096;
 /// Maximum number of unanswered requests from non-validators. A peer is refused once it holds as
@@ -130,11 +96,6 @@ pub const VALIDATOR_ANSWERS_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum size of a non-validator's unread responses, excluding blocks, in bytes. One response
 /// always fits. Beyond this, its requests are refused.
 pub const STRANGER_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Three
-/// full blocks must overlap to fill a long line, since each stream starts slowly.
-pub(crate) const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Time after which such a request is refused, in milliseconds. Its answer must begin before the peer gives up.
-pub(crate) const DOWNLOAD_WAIT_MS_MAX: u64 = REQUEST_TIMEOUT_MS / 2;
 /// Minimum interval between overlapping requests for pieces, in milliseconds. It keeps to the quota (N-16), and lets
 /// a peer that refuses overlapping requests write one answer before the next request arrives.
 pub(crate) const PIECE_INTERVAL_MS: u64 = 1_000 / BLOCK_REQUESTS_PER_SECOND_MAX as u64;
@@ -144,22 +105,10 @@ pub const SNAPSHOTS_KEPT: usize = 2;
 /// Minimum number of epochs of blocks to keep. A node that joins from the older snapshot needs all
 /// blocks after it.
 pub const EPOCHS_KEPT_MIN: u64 = 12;
-/// Maximum number of blocks that wait for a subscriber to blocks alone, such as the snapshot writer.
-pub(crate) const BLOCK_EVENTS_MAX: usize = 64;
-/// Number of heights in a segment of `blocks/`. It is part of the file format (D-26).
-pub(crate) const SEGMENT_BLOCKS: u64 = 1_024;
-/// Step by which the last segment grows, in bytes.
-pub(crate) const SEGMENT_GROWTH_BYTES: u64 = 256 * 1024;
-/// Size of the blocks that a repair or a backup copies in one batch, in bytes.
-pub(crate) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum number of blocks pruned in one batch. New blocks cannot be written meanwhile.
 pub const PRUNED_BLOCKS: usize = 256;
 /// Number of transactions at which a pruning batch ends.
 pub const PRUNED_TRANSACTIONS: usize = 4_096;
-/// Maximum number of stored blocks whose memos are indexed in one batch.
-pub(crate) const MEMO_BATCH_BLOCKS: usize = 4_096;
-/// Number of rows at which a batch of memos ends. Checkpoints wait while it is written.
-pub(crate) const MEMO_BATCH_ROWS: usize = 16_384;
 /// Maximum number of peers that a snapshot is fetched from concurrently.
 pub const SNAPSHOT_PEERS_MAX: usize = 8;
 /// Maximum number of 1.4 MB pieces per snapshot part, enough for 67,000,000 outputs in total.
@@ -175,17 +124,6 @@ pub const SNAPSHOT_OFFERS_MAX: usize = 3;
 pub const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
 /// Time within which a request must end or make progress, in milliseconds (N-14).
 pub const REQUEST_TIMEOUT_MS: u64 = 10_000;
-/// Bytes of an answer that count as progress. With [`REQUEST_TIMEOUT_MS`], the least rate is 26 kbit/s.
-pub(crate) const PROGRESS_BYTES: usize = 32 * 1024;
-/// Steps of progress that the writer of an answer assesses together. The reader's window opens in
-/// steps of 128 KiB.
-pub(crate) const PROGRESS_STEPS_WRITTEN: u32 = 4;
-/// Bytes of all incomplete answers up to which progress counts. Beyond this, they gain no more time.
-pub(crate) const ARRIVING_ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Declared bytes of the incomplete answers on one connection. When reached: further answers are dropped.
-pub(crate) const CONNECTION_ANSWERS_BYTES_MAX: usize = 48 * 1024 * 1024;
-/// Maximum duration of a request, in milliseconds: enough for 4 MiB of blocks at the least rate.
-pub(crate) const REQUEST_DURATION_MS_MAX: u64 = 1_800_000;
 /// Addresses kept for one peer; further ones are ignored.
 pub const ADDRESSES_PER_PEER_MAX: usize = 8;
 /// Longest address taken from a peer, in bytes; longer ones are ignored.
@@ -208,60 +146,21 @@ pub const CONNECT_TIMEOUT_MS: u64 = 5_000;
 pub const PING_INTERVAL_MS: u64 = 2_000;
 /// Ping timeout, in milliseconds. A shorter timeout would drop peers that receive blocks over a slow link.
 pub const PING_TIMEOUT_MS: u64 = 3_000;
-/// Time since the last answer from which a ping's timeout closes the connection, in milliseconds: that of the third
-/// ping. TCP alone takes minutes.
-pub(crate) const PING_SILENCE_MS_MAX: u64 = 2 * PING_INTERVAL_MS + 3 * PING_TIMEOUT_MS;
-/// Time after which a node that has sent no subscriptions is dialled anew, in milliseconds (N-38).
-pub(crate) const MUTE_TIMEOUT_MS: u64 = 5_000;
-/// Age below which a connection that falls silent casts doubt on its transport, in milliseconds (N-18).
-pub(crate) const EARLY_STALL_MS: u64 = 60_000;
 /// Number of relays with which a validator keeps a reservation (N-39).
 pub(crate) const RELAYS_WANTED: usize = 2;
-/// Maximum pause before a relay that has refused is asked again, in milliseconds.
-pub(crate) const RESERVE_PAUSE_MS_MAX: u64 = 30_000;
-/// Maximum number of circuits through one relay.
-pub(crate) const CIRCUITS_MAX: usize = 256;
-/// Number of a validator's circuits through one relay above which it can open no more.
-pub(crate) const CIRCUITS_PER_PEER_MAX: usize = 64;
-/// Delay of the handshake on a circuit, in milliseconds, so that a direct dial wins.
-pub(crate) const DIRECT_HEAD_START_MS: u64 = 1_000;
-/// Interval between direct dials of a peer that is connected through a relay, in milliseconds.
-pub(crate) const DIRECT_RETRY_MS: u64 = 30_000;
-/// Interval between a relay's probes of a validator, in milliseconds (N-40).
-pub(crate) const PROBE_INTERVAL_MS: u64 = 30_000;
-/// Time after a reservation by which its first probe has arrived, in milliseconds.
-pub(crate) const PROBE_TIMEOUT_MS: u64 = CONNECT_TIMEOUT_MS + 3_000;
-/// Time for which a probe shows a node to be reachable, in milliseconds. One probe may be lost.
-pub(crate) const PROBE_VALID_MS: u64 = 2 * PROBE_INTERVAL_MS + PROBE_TIMEOUT_MS;
-/// Maximum number of peers above the limit that stay briefly, to ask for other peers (N-19).
-pub(crate) const VISITORS_MAX: usize = 8;
 /// Duration of the visit of a peer above the limit, in milliseconds. Kademlia asks after 500 ms.
 pub(crate) const VISIT_MS: u64 = 3_000;
-/// Pause before a node with enough peers dials a full one again, in milliseconds.
-pub(crate) const TURNED_AWAY_PAUSE_MS: u64 = 60_000;
 /// Highest value of `network.peers_max`.
 pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.
 pub const REDIALS_MAX: u32 = 10;
 /// Maximum size of a network's description, in bytes: about 140,000 genesis outputs (N-44).
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
-/// Size of each piece of a description but the last, in bytes.
-pub(crate) const DESCRIPTION_PIECE_BYTES: usize = 64 << 10;
-/// Time limit for the next piece of a description from a near peer, in milliseconds.
-pub(crate) const DESCRIPTION_PIECE_MS_MAX: u64 = 5_000;
-/// Time limit for a whole description from a near peer, in milliseconds.
-pub(crate) const DESCRIPTION_MS_MAX: u64 = 20_000;
-/// Maximum number of bootstrap addresses that are taken from a description.
-pub(crate) const DESCRIPTION_PEERS_MAX: usize = 16;
 /// Time a peer has to identify itself before it is disconnected, in milliseconds.
 pub const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
 /// Time an identified peer has to subscribe to gossip, in milliseconds. After that it is used only
 /// for requests.
 pub const SUBSCRIBE_TIMEOUT_MS: u64 = 2_000;
-/// Faults per second that are excused in a peer that may follow later rules. Others count (N-25).
-pub(crate) const EXCUSES_PER_SECOND_MAX: u32 = 100;
-/// Burst of [`EXCUSES_PER_SECOND_MAX`].
-pub(crate) const EXCUSES_BURST: u32 = 1_000;
 /// Penalty points at which a peer is disconnected and banned.
 pub const PENALTY_BAN: u32 = 100;
 /// Time in which one penalty point is forgiven, in milliseconds.
@@ -272,18 +171,7 @@ pub const BAN_MS: u64 = 600_000;
 pub const PENALIZED_PEERS_MAX: usize = 4_096;
 /// Number of banned peers beyond which an automatic ban lifts the automatic ban that ends soonest.
 pub const BANNED_PEERS_MAX: usize = 4_096;
-/// Maximum number of peers that the operator can ban over RPC. Further bans are refused.
-pub(crate) const OPERATOR_BANS_MAX: usize = 1_024;
-/// Maximum number of addresses that the operator can add to a running node. Further ones are refused.
-pub(crate) const ADDED_ADDRESSES_MAX: usize = 64;
-/// Maximum number of the operator's orders that wait for the swarm. Further callers are told "busy".
-pub(crate) const PEER_ORDERS_MAX: usize = 64;
-/// Time that an order of the operator waits for the swarm's answer, in milliseconds.
-pub(crate) const PEER_ORDER_TIMEOUT_MS: u64 = 5_000;
-/// Maximum length of a log filter that is set while the node runs, in bytes.
-pub(crate) const LOG_FILTER_BYTES_MAX: usize = 1_024;
 
-const _: () = assert!(OPERATOR_BANS_MAX < BANNED_PEERS_MAX, "automatic bans always have room");
 const _: () = assert!(
     BLOCKS_CACHED_MAX >= timecoin_protocol::bounds::REQUEST_BLOCKS_MAX,
     "blocks of one answer, which are put on the chain in one turn, are not read back from the disk"
@@ -326,11 +214,6 @@ pub const VERIFY_TAKE_MAX: usize = 64;
 /// Maximum size of one verification batch, in bytes: about 2,600 vote signatures. One message
 /// always fits.
 pub const VERIFY_TAKE_BYTES_MAX: usize = 256 * 1024;
-/// Number of callers' payments below which a verifier waits for more. Larger batches are hardly cheaper.
-pub(crate) const VERIFY_BATCH_TARGET: usize = 32;
-/// Time for which a verifier waits for more payments of callers. The driver needs longer for its backlog of
-/// [`DRIVER_VERIFY_BYTES_MAX`].
-pub(crate) const VERIFY_BATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
 /// Maximum size of one peer's unverified votes, in bytes: six of the largest seals, or 64 bundles.
 /// One message always fits, and the excess is ignored. Bounds the work a peer can queue before its
 /// first bad signature is found.
@@ -346,12 +229,6 @@ pub const TRANSACTIONS_ROOM_BYTES_MIN: usize = 4 * TRANSACTIONS_PEER_BYTES_MAX /
 pub const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
 /// Time after which a gossip message without a verdict is ignored, in milliseconds (N-13).
 pub const VERDICT_MS_MAX: u64 = 7_000;
-/// Minimum number of blocks over which a validator's misses are assessed.
-pub(crate) const MISSED_BLOCKS_PERIOD_BLOCKS_MIN: u64 = 12;
-/// Minimum time over which a validator's misses are assessed, in milliseconds.
-pub(crate) const MISSED_BLOCKS_PERIOD_MS_MIN: u64 = 15_000;
-/// Share of missed blocks from which the operator is warned: one in this many.
-pub(crate) const MISSED_BLOCKS_DIVISOR: u64 = 4;
 /// Maximum number of general verifier threads. One more thread handles only consensus messages.
 pub const VERIFY_THREADS_MAX: usize = 8;
 /// Minimum time a vote or proposal is remembered, in milliseconds. The maximum is twice that.
@@ -364,8 +241,6 @@ pub const DRIVER_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
 pub const DRIVER_BULK_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Maximum size of the new transactions in one turn, in bytes. One input always fits.
 pub const TURN_BULK_BYTES_MAX: usize = 64 * 1024;
-/// Maximum size of the consensus inputs in one turn, in bytes. One input always fits.
-pub(crate) const TURN_URGENT_BYTES_MAX: usize = 256 * 1024;
 /// Number of outputs per database read when summing a balance.
 pub(crate) const BALANCE_PAGE_OUTPUTS: usize = 1_000;
 /// Maximum number of RPC calls queued for the driver. Further calls get "busy".
@@ -393,25 +268,6 @@ pub const GOSSIP_INTERVAL_MS: u64 = 5;
 /// Maximum batching delay for relayed votes, in milliseconds. The first ones after an idle interval
 /// are sent at once.
 pub const RELAY_INTERVAL_MS: u64 = 10;
-/// Number of validator nodes from which votes are sent in short form (N-37).
-pub(crate) const SHORT_VOTES_VALIDATORS_MIN: usize = 11;
-/// Maximum number of values with the same prefix that are compared with a short id.
-pub(crate) const SHORT_ID_CANDIDATES_MAX: usize = 64;
-/// Minimum mean interval between a peer's requests for full bundles, in milliseconds. A peer that
-/// asks more often is sent only full bundles meanwhile.
-pub(crate) const RESEND_INTERVAL_MS: u64 = 1_000;
-/// Number of requests for full bundles that a peer may make at once.
-pub(crate) const RESEND_BURST: u32 = 3;
-/// Requests for full bundles that this node sends per peer and second, with a burst of
-/// [`SHORT_BUNDLES_KEPT`]. An honest peer causes one per [`RESEND_INTERVAL_MS`] (N-37).
-pub(crate) const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
-/// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-42).
-pub(crate) const DIRECT_PROPOSAL_BYTES_MAX: usize = 4 * 1024;
-/// Time for which an idle node sends no status request after a peer was in sync with it, in
-/// milliseconds (N-22).
-pub(crate) const IDLE_STATUS_PAUSE_MS: u64 = 2_000;
-/// Time beyond the block interval after which a node no longer counts as idle, in milliseconds.
-pub(crate) const IDLE_BLOCK_DELAY_MS_MAX: u64 = 250;
 /// Number of vote relays used by a node that is not connected to all validators.
 pub const RELAYS: usize = 2;
 /// Time after which a silent relay is replaced, in milliseconds.
@@ -432,8 +288,6 @@ pub const COMPACT_BLOCKS: u64 = 64;
 pub const COMPACT_BYTES: u64 = 64 * 1024 * 1024;
 /// Free disk space below which the node stops, in bytes. Leaves enough for a clean shutdown.
 pub const DISK_FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
-/// Smallest and largest size of the file whose space lets a full disk be pruned, in bytes.
-pub(crate) const RESERVE_BYTES: (u64, u64) = (1024 * 1024, 64 * 1024 * 1024);
 /// Free disk space below which the operator is warned, in bytes.
 pub const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
 /// Free space on the vote history's disk below which the node stops, in bytes.
@@ -443,11 +297,6 @@ pub(crate) const HISTORY_FREE_BYTES_WARNED: u64 = 2 * HISTORY_FREE_BYTES_MIN;
 /// Interval between checks of each disk, in milliseconds. At 1,000 payments per second, a
 /// node writes 8 MB in this time.
 pub const DISK_CHECK_INTERVAL_MS: u64 = 5_000;
-/// Duration of a write or read from which its disk counts as hung, in milliseconds.
-pub(crate) const DISK_HANG_MS_MIN: u64 = 8_000;
-const _: () = assert!(DISK_CHECK_INTERVAL_MS + DISK_HANG_MS_MIN < 15_000, "a hung disk is reported within 15 s");
-/// Time that health checks and metrics wait for a read, in milliseconds. Then they use the previous result.
-pub(crate) const DISK_READ_WAIT_MS_MAX: u64 = 1_000;
 /// Clock offset from the validators above which the operator is warned, in milliseconds.
 pub const CLOCK_OFFSET_MS_MAX: u64 = 10_000;
 /// Interval between gauge updates while nothing else changes, in milliseconds.
@@ -457,9 +306,6 @@ pub const KNOWN_NODES_MAX: usize = 512;
 /// Initial interval between this node's announcements, in milliseconds. Doubles each time, and
 /// resets when a peer becomes ready.
 pub const ANNOUNCE_FIRST_MS: u64 = 250;
-/// Minimum interval between this node's announcements for each validator, in milliseconds. All nodes
-/// check and forward each one, so a set that starts at once would otherwise flood itself.
-pub(crate) const ANNOUNCE_MS_PER_VALIDATOR: u64 = 50;
 /// Maximum interval between this node's announcements, in milliseconds.
 pub const ANNOUNCE_MAX_MS: u64 = 30_000;
 /// Initial delay between dials of a validator, in milliseconds. Doubles each time.
@@ -474,8 +320,6 @@ pub const DIAL_WITHOUT_QUORUM_MAX_MS: u64 = 1_000;
 pub const FOLLOWER_PATIENCE_MS: u64 = 10_000;
 /// Initial delay before a local transaction is rebroadcast, in milliseconds. Doubles each time.
 pub const REBROADCAST_FIRST_MS: u64 = 2_000;
-/// Time that a due rebroadcast waits for a turn before it causes one, in milliseconds.
-pub(crate) const REBROADCAST_SLACK_MS: u64 = 100;
 /// Maximum delay before a local transaction is rebroadcast, in milliseconds.
 pub const REBROADCAST_MAX_MS: u64 = 60_000;
 /// Maximum number of local transactions tracked for rebroadcast. Those due last are dropped first.

@@ -40,7 +40,7 @@
 //! ```
 //!
 //! `examples/embedded.rs` adds a protocol of its own to that swarm. Wallets and shops need no node,
-//! and use `timecoin-client` instead.
+//! and use `timecoin-client` instead. `docs/EMBEDDING.md` has the lines for your `Cargo.toml`.
 //!
 //! # Internals
 //!
@@ -51,23 +51,24 @@
 //! [`rpc`], [`web`] and [`metrics`] read. The introduction of [`driver`] follows a payment through the
 //! threads. Disk I/O and cryptography never block an async thread.
 //!
-//! Each module depends only on those before it:
+//! Each module depends only on those before it, which `tests/node/layers.rs` checks:
 //!
 //! | layer | modules |
 //! |---|---|
-//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, [`http_server`], [`version`], [`clock`], [`config`], [`wallet`] |
+//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, [`http_server`], [`version`], [`clock`], [`wallet`], [`config`] |
 //! | disk and wire | [`store`], `relaunch`, [`network`] |
 //! | published state | [`view`], and `status`, which puts it into words for the operator |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
 //! | readers | `query`, [`metrics`], [`rpc`], [`web`] |
-//! | programs | [`node`], [`cli`], `compat` |
+//! | programs | [`node`], [`cli`], and the benchmark `cost` |
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
 pub mod cli;
 pub mod clock;
-mod compat;
 pub mod config;
+#[cfg(test)]
+mod cost;
 pub mod driver;
 pub mod failure;
 pub mod http_server;
@@ -88,6 +89,6 @@ pub mod version;
 pub mod view;
 pub mod web;
 
-pub use compat::{disk_space, open_files, priority, signals};
+pub use platform::released::{disk_space, open_files, priority, signals};
 pub use status::{quorum, signing};
 pub use timecoin_client::{exit, wallet};

@@ -5,6 +5,7 @@
 //! `node.key`, `validator.key` and the database in `data/`.
 
 use super::failure::{Failure, Misuse};
+use crate::clock::date;
 use crate::config::{Description, GenesisFile, history_beside};
 use crate::node::random_key;
 use crate::platform::make_public;
@@ -12,7 +13,6 @@ use crate::store::{HistoryAt, create_history};
 use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text};
 use libp2p::Multiaddr;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 use timecoin_client::networks::{DEV_ENTROPY, FUNDED};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
@@ -123,7 +123,7 @@ impl Devnet {
         let genesis = Genesis {
             name: name.to_owned(),
             network: NetworkKind::Devnet,
-            time_ms: now_ms(),
+            time_ms: date().millis(),
             params: Params {
                 block_interval_ms,
                 block_reward_units: REWARD.units(),
@@ -205,12 +205,6 @@ pub fn funded_keys(phrase: &Phrase) -> Vec<SecretKey> {
 /// Returns the address of a key on a development network.
 pub fn dev_address(key: &SecretKey) -> String {
     address_text(&Owner::from(&key.public()), NetworkKind::Devnet)
-}
-
-/// Returns the milliseconds since 1970 UTC.
-pub fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -2,19 +2,30 @@
 //!
 //! Each command is a file. Commands return [`Failure`]; only [`run_to_exit`]
 //! prints it and turns it into an exit code.
+//!
+//! Each module depends only on those before it:
+//!
+//! | layer | modules |
+//! |---|---|
+//! | messages | `remedy`, `failure`, `json_log`, `console`, `logging` |
+//! | kept for released programs | `client`, [`account`] |
+//! | commands | `devnet`, `faucet`, `dev`, `timed` |
 
+pub mod account;
+mod client;
+mod console;
 mod dev;
 mod devnet;
 mod failure;
 // Public only for `testnet faucet`.
 #[doc(hidden)]
 pub mod faucet;
-mod file_advice;
+mod json_log;
+mod logging;
 mod remedy;
 mod timed;
 
-pub use crate::compat::account;
-pub use crate::compat::client::Client;
+pub use client::Client;
 pub use failure::{Failure, Misuse};
 pub use timecoin_client::cli::main as time_cli_main;
 pub use timecoin_client::{Rejection, RpcFailure};
@@ -23,6 +34,7 @@ pub use timed::main as timed_main;
 use crate::exit::Exit;
 use crate::store::is_panic_caught;
 use output::Output;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_client::cli::{completions, output, program, threads};
@@ -79,6 +91,17 @@ fn run_to_exit(output: Output, workload: Workload, command: impl Future<Output =
         Ok(exit) => output::checked(exit).into(),
         Err(failure) => fail(output, &failure),
     }
+}
+
+/// Returns the local address of a service that listens on `listen`: loopback, if it listens on all
+/// interfaces.
+fn own_address(listen: SocketAddr) -> SocketAddr {
+    let ip = match listen.ip() {
+        ip if !ip.is_unspecified() => ip,
+        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+    };
+    SocketAddr::new(ip, listen.port())
 }
 
 /// Silences database panics about damaged pages. They are caught and reported as errors instead.

@@ -3,13 +3,14 @@
 //! `timed` registers its logger here. A program that embeds a node has a logger of its own, and
 //! registers none.
 
-use crate::bounds::LOG_FILTER_BYTES_MAX;
 use crate::config::{Fault, LogConfig};
 use crate::mutex::lock;
 use std::sync::Mutex;
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 
+/// Maximum length of a log filter that is set while the node runs, in bytes.
+const LOG_FILTER_BYTES_MAX: usize = 1_024;
 /// The released target of this module's log lines.
 const LOG_TARGET: &str = "timecoin_node::log_filter";
 

@@ -2,10 +2,10 @@
 //! readers. Never blocks.
 
 use super::outbox::{Outbox, pack};
-use super::readers::Readers;
 use super::rebroadcast::Rebroadcast;
 use super::tags::{PeerTags, Waiting, outbound};
-use crate::bounds::{CALLS_WAITING_MAX, REBROADCAST_SLACK_MS};
+use super::view_writer::ViewWriter;
+use crate::bounds::CALLS_WAITING_MAX;
 use crate::masternodes::Directory;
 use crate::network::{Bundle, Command, GossipId};
 use crate::verify::Admission;
@@ -21,6 +21,9 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Request, Topic, Vote};
 use tokio::sync::mpsc;
+
+/// Time that a due rebroadcast waits for a turn before it causes one, in milliseconds.
+const REBROADCAST_SLACK_MS: u64 = 100;
 
 /// Local callers that wait for the admission of their transaction.
 #[derive(Debug, Default)]
@@ -66,7 +69,7 @@ pub struct EffectHandler {
     /// Directory of validator nodes.
     pub directory: Arc<Directory>,
     /// Updates the view for readers.
-    pub readers: Readers,
+    pub readers: ViewWriter,
     /// The view, used for its counters and for the state that other components write.
     pub view: Arc<View>,
     /// Votes and proposals already seen.

@@ -15,7 +15,7 @@ use crate::network::GossipId;
 use crate::platform::{processor_waits, thread_cpu_time};
 use crate::sync::PeerHeights;
 use crate::verify::{DriverInput, Job};
-use crate::view::{Hearing, Question, View};
+use crate::view::{Hearing, Question, View, ready_rules};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender};
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ use timecoin_protocol::wire::{RequestKind, Response, Vote};
 
 /// The channels to the other threads. A thread that is gone has closed the queue, so a failed send
 /// needs no handling.
-pub(super) struct Links {
+pub(crate) struct Links {
     pub pending: SyncSender<PendingTurns<Note>>,
     /// At most one order is open.
     pub orders: Sender<Duration>,
@@ -36,7 +36,7 @@ pub(super) struct Links {
 }
 
 /// The engine, with the state that its turns need.
-pub(super) struct EventLoop<'a> {
+pub(crate) struct EventLoop<'a> {
     pub decider: Decider,
     pub summary: Summary,
     inbox: Inbox<'a>,
@@ -152,7 +152,7 @@ impl<'a> EventLoop<'a> {
     fn annotated(&mut self, now: Time, mut pending: PendingTurns<Note>) -> PendingTurns<Note> {
         let engine = &mut self.decider.engine;
         if engine.chain_state().hash != self.summary.state.hash {
-            engine.set_ready(crate::status::upgrade::ready(self.view, engine.chain_state()));
+            engine.set_ready(ready_rules(self.view, engine.chain_state()));
         }
         if self.summary.update(now, engine, &self.peer_heights) {
             self.notes.push(Note::State(Box::new(self.summary.clone())));

@@ -1,10 +1,15 @@
 //! Spares an idle node most of its status requests (`SPEC.md` N-22). They repair lost gossip, and
 //! nothing is lost while blocks arrive on time.
 
-use crate::bounds::{IDLE_BLOCK_DELAY_MS_MAX, IDLE_STATUS_PAUSE_MS};
 use std::time::Duration;
 use timecoin_protocol::engine::{Destination, Effect, Gauges, RequestId};
 use timecoin_protocol::wire::Request;
+
+/// Time for which an idle node sends no status request after a peer was in sync with it, in
+/// milliseconds (N-22).
+const IDLE_STATUS_PAUSE_MS: u64 = 2_000;
+/// Time beyond the block interval after which a node no longer counts as idle, in milliseconds.
+const IDLE_BLOCK_DELAY_MS_MAX: u64 = 250;
 
 /// The signs by which a node knows that it is idle.
 #[derive(Clone, Copy, Debug)]

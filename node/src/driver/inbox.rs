@@ -1,6 +1,6 @@
 //! Takes the inputs of a turn from the queue, and verifies the small messages among them as one batch.
 
-use crate::bounds::{TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX, TURN_URGENT_BYTES_MAX};
+use crate::bounds::{TURN_BULK_BYTES_MAX, TURN_INPUTS_MAX};
 use crate::verify::lanes::{Lane, Lanes, Portion, Taken};
 use crate::verify::{DriverInput, VerifierOutputs};
 use std::cell::RefCell;
@@ -8,9 +8,12 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 use timecoin_protocol::engine::Input;
 
+/// Maximum size of the consensus inputs in one turn, in bytes. One input always fits.
+const TURN_URGENT_BYTES_MAX: usize = 256 * 1024;
+
 /// The driver's queue with its verifier.
 #[derive(Clone, Copy)]
-pub(super) struct Inbox<'a> {
+pub(crate) struct Inbox<'a> {
     pub queue: &'a Lanes<DriverInput>,
     pub verifier: &'a VerifierOutputs,
 }

@@ -5,7 +5,7 @@
 use super::blocks::BlockServer;
 use super::recovery_quota::RecoveryQuota;
 use super::tags::{PeerTags, Waiting, request};
-use crate::bounds::{DRIVER_VERIFY_BYTES_MAX, DRIVER_VERIFY_BYTES_MIN, LONE_BYTES_MAX};
+use crate::bounds::LONE_BYTES_MAX;
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
 use crate::sync::SnapshotRequests;
@@ -20,6 +20,11 @@ use timecoin_protocol::keys::Verified;
 use timecoin_protocol::wire::{Request, Response, Topic};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+
+/// Bytes in a lane of the driver's queue up to which the driver verifies small messages itself.
+const DRIVER_VERIFY_BYTES_MAX: usize = 16 * 1024;
+/// Minimum size charged for an unverified message, so tiny ones cannot fill the driver's queue.
+const DRIVER_VERIFY_BYTES_MIN: usize = 128;
 
 /// Routes incoming events to their queues.
 #[derive(Debug)]

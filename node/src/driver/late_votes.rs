@@ -3,12 +3,16 @@
 //! They only serve as evidence (`SPEC.md` X-3) and for recovery (D-18), so they can wait for a
 //! common signature check instead of causing a turn each.
 
-use crate::bounds::{LATE_VOTES_MAX, LATE_VOTES_MS_MAX};
 use crate::network::lone_batch;
 use crate::store::LedgerStore;
 use crate::verify::Job;
 use crate::view::View;
 use timecoin_protocol::engine::{Engine, Time};
+
+/// Maximum number of late vote messages that wait for a common signature check.
+const LATE_VOTES_MAX: usize = 16;
+/// Maximum time that late votes wait for a common signature check, in milliseconds.
+const LATE_VOTES_MS_MAX: u64 = 50;
 
 /// Messages that were set aside.
 #[derive(Debug)]

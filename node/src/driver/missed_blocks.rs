@@ -5,7 +5,6 @@
 //! the system counts how long that thread waits for a processor. So two of the three causes can be measured, and
 //! the network is the one that remains.
 
-use crate::bounds::{MISSED_BLOCKS_DIVISOR, MISSED_BLOCKS_PERIOD_BLOCKS_MIN, MISSED_BLOCKS_PERIOD_MS_MIN};
 use crate::platform::processor_waits;
 use crate::store::SyncTimes;
 use crate::view::View;
@@ -17,6 +16,12 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::validator::ValidatorSet;
 
+/// Minimum number of blocks over which a validator's misses are assessed.
+const MISSED_BLOCKS_PERIOD_BLOCKS_MIN: u64 = 12;
+/// Minimum time over which a validator's misses are assessed, in milliseconds.
+const MISSED_BLOCKS_PERIOD_MS_MIN: u64 = 15_000;
+/// Share of missed blocks from which the operator is warned: one in this many.
+const MISSED_BLOCKS_DIVISOR: u64 = 4;
 /// Age of a block at which this node counts as behind, in milliseconds.
 const BEHIND_MS_MIN: u64 = 15_000;
 /// Threshold of slowness: one part in this many of the block interval for a write, and of all time for processor waits.

@@ -19,7 +19,7 @@
 //! 3. **Write** (`stages.rs`). The writer appends all pending turns to the journal, a write-ahead log,
 //!    with one sync (group commit).
 //! 4. **Publish** (`publisher.rs`). Messages go to the swarm ([`effects`]), and changes to the view
-//!    (`readers.rs`). Each kind leaves in a row, so that it shares packets and wake-ups.
+//!    (`view_writer.rs`). Each kind leaves in a row, so that it shares packets and wake-ups.
 //!
 //! ```text
 //! driver:  turn 1 | turn 2 | turn 3 | turn 4 ...
@@ -61,33 +61,33 @@ pub mod tags;
 
 pub mod blocks;
 mod body_requests;
-#[cfg(test)]
-mod cost;
-mod event_loop;
+pub(crate) mod event_loop;
 mod hearing;
 mod idle;
-mod inbox;
+pub(crate) mod inbox;
 mod late_votes;
 mod local_payments;
 mod missed_blocks;
 mod outbox;
 mod pace;
-mod publisher;
-mod readers;
+pub(crate) mod publisher;
 mod rebroadcast;
 mod recovery_quota;
 mod settled;
 mod summary;
 mod threads;
+mod view_writer;
 
-#[doc(hidden)]
-pub use crate::compat::driver::{Level, Listeners, snapshots};
+#[doc(no_inline)]
+pub use ViewWriter as Readers;
 pub use outbox::Outbox;
-pub use readers::Readers;
 pub use rebroadcast::Rebroadcast;
 pub use recovery_quota::RecoveryQuota;
+pub use view_writer::ViewWriter;
+#[doc(hidden)]
+pub use {crate::sync as snapshots, crate::sync::Level, RecoveryQuota as Listeners};
 
-use crate::bounds::{DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX, EXECUTOR_TRANSACTIONS_MIN};
+use crate::bounds::{DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX};
 use crate::clock::Clock;
 use crate::exit::Exit;
 use crate::platform::{BEHIND_CONSENSUS, lower_priority};
@@ -105,6 +105,9 @@ use stages::{Execution, PENDING_TURNS_MAX, Writer};
 use std::sync::{Arc, mpsc};
 use timecoin_protocol::engine::{Fork, Input};
 use timecoin_protocol::hash::Txid;
+
+/// Number of transactions from which a block is executed beside the driver.
+pub(crate) const EXECUTOR_TRANSACTIONS_MIN: usize = 32;
 
 /// Creates the driver's bounded queue.
 #[must_use]

@@ -28,7 +28,7 @@ const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A result of the driver that must wait for its turn's records, like an effect.
 #[derive(Debug)]
-pub(super) enum Note {
+pub(crate) enum Note {
     /// The turn is the first, which reports the restored pool.
     Start,
     State(Box<Summary>),
@@ -44,7 +44,7 @@ pub(super) enum Note {
 }
 
 /// The stage behind the writer.
-pub(super) struct Publisher {
+pub(crate) struct Publisher {
     handler: EffectHandler,
     /// The driver's queue, for requests that could not be sent.
     queue: Arc<Lanes<DriverInput>>,

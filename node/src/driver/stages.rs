@@ -12,7 +12,7 @@ use timecoin_protocol::engine::{BlockJob, Effect, Engine, Executed, Input, Recor
 use timecoin_protocol::ledger::Unavailable;
 
 #[doc(no_inline)]
-pub use crate::compat::stages::{SEALED_TURNS_MAX, Sealed};
+pub use {PENDING_TURNS_MAX as SEALED_TURNS_MAX, PendingTurns as Sealed};
 
 /// Maximum number of turns that wait for the writer, or share a sync. Then the decider waits, which is the
 /// backpressure of a slow disk.

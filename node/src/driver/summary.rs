@@ -10,7 +10,7 @@ use timecoin_protocol::validator::Height;
 
 /// The state that readers see once its turn is durable. Clones are cheap.
 #[derive(Clone, Debug)]
-pub(super) struct Summary {
+pub(crate) struct Summary {
     pub at: Time,
     pub state: Arc<ChainState>,
     pub participation: Arc<Vec<Participation>>,

@@ -5,8 +5,8 @@ use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
 use super::own_key::OwnKey;
 use crate::bounds::{
-    ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, ANNOUNCE_MS_PER_VALIDATOR, DIAL_FIRST_MS, DIAL_MAX_MS,
-    DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS, VISIT_MS,
+    ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
+    REDIAL_MAX_MS, VISIT_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, LocalAddresses, is_circuit};
@@ -26,6 +26,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
+/// Minimum interval between this node's announcements for each validator, in milliseconds. All nodes
+/// check and forward each one, so a set that starts at once would otherwise flood itself.
+const ANNOUNCE_MS_PER_VALIDATOR: u64 = 50;
 /// Interval between checks for due announcements and dials.
 const TICK: Duration = Duration::from_millis(250);
 /// Interval between refreshes of the peer list and the known peers file.

@@ -4,6 +4,7 @@ use super::families::{Families, Family};
 use crate::network::{Counters, PeerInfo};
 use crate::status::health::{Margin, Report};
 use crate::status::quorum::{Heard, name};
+use crate::status::signing;
 use crate::status::validators::{ValidatorStatuses, Vote};
 use crate::view::View;
 use prometheus_client::collector::Collector;
@@ -131,7 +132,7 @@ impl Gauges {
     /// Writes the signing state and weight of this node's validator, if it has a key.
     fn encode_own(&self, families: &mut Families<'_>) -> Result<(), Error> {
         let Some(key) = self.view.validator else { return Ok(()) };
-        let (state, _) = self.view.signing();
+        let (state, _) = signing::state(&self.view);
         let about = "1 for the signing state of this validator's key";
         let states = SIGNING.map(|word| (word.to_owned(), u64::from(word == state)));
         families.gauges(&Family::new("own_signing", about), "state", states)?;

@@ -2,12 +2,14 @@
 //!
 //! Rates that counted history would show old payments as new ones.
 
-use crate::bounds::LIVE_BLOCK_AGE_MS_MAX;
 use crate::clock::date;
 use crate::view::{View, ViewEvent};
 use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::ChainState;
+
+/// Maximum age at which statistics count a block that the peers had first, in milliseconds.
+const LIVE_BLOCK_AGE_MS_MAX: u64 = 5_000;
 
 /// Classifies the events of one subscription, in their order.
 #[derive(Debug, Default)]

@@ -69,7 +69,7 @@ mod task;
 mod transport;
 
 #[doc(no_inline)]
-pub use crate::compat::network::Room;
+pub use Permit as Room;
 pub(crate) use address_book::{LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};

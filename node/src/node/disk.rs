@@ -1,6 +1,6 @@
 //! Watches the disks: reports one that hangs or takes no files, and stops the node before one is full.
 
-use crate::bounds::{DISK_CHECK_INTERVAL_MS, DISK_HANG_MS_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
+use crate::bounds::{DISK_CHECK_INTERVAL_MS, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
 use crate::store::StoreError;
@@ -11,6 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+
+/// Duration of a write or read from which its disk counts as hung, in milliseconds.
+const DISK_HANG_MS_MIN: u64 = 8_000;
+const _: () = assert!(DISK_CHECK_INTERVAL_MS + DISK_HANG_MS_MIN < 15_000, "a hung disk is reported within 15 s");
 
 /// A path that the node writes to.
 #[derive(Debug)]

@@ -249,4 +249,13 @@ impl Node {
     pub(crate) async fn stop_reporting(self, grace: Duration, report: impl Fn(&str)) -> bool {
         self.running.end(self.view, grace, report).await
     }
+
+    /// Starts a node, and returns once it listens on all configured addresses. Settings that
+    /// [`NodeOptions`] lacks keep their defaults; [`Node::builder`] has them all.
+    ///
+    /// # Errors
+    /// [`StartError`]; whatever was started is stopped again.
+    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
+        Self::builder(options).launch().await
+    }
 }

@@ -11,7 +11,7 @@ use crate::driver::consensus::Consensus;
 use crate::driver::effects::{Callers, EffectHandler};
 use crate::driver::intake::Intake;
 use crate::driver::tags::PeerTags;
-use crate::driver::{self, Driver, Outbox, Readers, Rebroadcast, RecoveryQuota};
+use crate::driver::{self, Driver, Outbox, Rebroadcast, RecoveryQuota, ViewWriter};
 use crate::failure::Failure;
 use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
@@ -346,7 +346,7 @@ impl Core {
             commands,
             peers: Arc::clone(&self.peers),
             directory: Arc::clone(&self.directory),
-            readers: Readers::new(Arc::clone(&self.view)),
+            readers: ViewWriter::new(Arc::clone(&self.view)),
             view: Arc::clone(&self.view),
             votes,
             callers: Callers::default(),

@@ -4,6 +4,7 @@
 
 mod descriptors;
 mod disk_space;
+pub(crate) mod released;
 mod signals;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]

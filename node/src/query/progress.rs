@@ -185,7 +185,7 @@ impl Progress {
     pub async fn of(reader: &Reader, txid: Txid) -> Result<Option<Self>, RpcError> {
         let known = reader.look_up(txid).await?;
         let is_open = known.as_ref().is_none_or(|known| !is_terminal(&known.status));
-        let support = if is_open { reader.support(txid).await } else { None };
+        let support = if is_open { reader.driver.support(txid).await } else { None };
         let is_orphan = support.as_ref().is_some_and(|support| support.missing_parent.is_some());
         let Some(outcome) = known.or_else(|| is_orphan.then(|| Outcome::new(Status::Pending))) else { return Ok(None) };
         let state = reader.view.state.load_full();

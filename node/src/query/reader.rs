@@ -2,16 +2,13 @@
 
 use super::error::{RpcError, address_reason, code};
 use crate::status::quorum::is_cut_off;
-use crate::sync::SyncState;
-use crate::view::{Outcome, Pinned, SubmitError, View};
+use crate::view::{DriverHandle, Outcome, Pinned, View};
 use futures::future::OptionFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
-use timecoin_protocol::engine::{Admitted, Support};
-use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::{OutPoint, Output, Transaction};
+use timecoin_protocol::transaction::{OutPoint, Output};
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 
@@ -23,7 +20,8 @@ pub struct Reader {
     /// Cancelled when the node stops.
     pub stop: CancellationToken,
     reads: Arc<Semaphore>,
-    driver_calls: Arc<Semaphore>,
+    /// Answers questions about votes, which only the engine has.
+    pub(super) driver: Arc<DriverHandle>,
     /// Held by the one read of a client that is queued or running.
     client_read: Option<Arc<Mutex<()>>>,
     /// The state of the running read, if this reader belongs to one.
@@ -33,36 +31,18 @@ pub struct Reader {
 impl Reader {
     /// Creates a reader with at most `reads_max` concurrent database reads.
     pub(crate) fn new(view: Arc<View>, stop: CancellationToken, reads_max: usize) -> Self {
-        let driver_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
-        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver_calls, client_read: None, pinned: None }
+        let driver = Arc::clone(&view.driver);
+        Self { view, stop, reads: Arc::new(Semaphore::new(reads_max)), driver, client_read: None, pinned: None }
     }
 
-    /// Limits the concurrent calls to the driver, whose queue all readers share.
-    pub(crate) fn with_driver_calls(self, calls_max: usize) -> Self {
-        Self { driver_calls: Arc::new(Semaphore::new(calls_max)), ..self }
+    /// Lets the reader's questions count towards the limit of `driver`.
+    pub(crate) fn asking(self, driver: &Arc<DriverHandle>) -> Self {
+        Self { driver: Arc::clone(driver), ..self }
     }
 
     /// Returns a reader whose reads queue one at a time, so that clients take turns at the database.
     pub(crate) fn for_client(&self, client_read: Arc<Mutex<()>>) -> Self {
         Self { client_read: Some(client_read), ..self.clone() }
-    }
-
-    /// Submits a transaction to the driver, for admission or as a dry run.
-    pub(crate) async fn submit(&self, transaction: Transaction, test_only: bool) -> Result<Admitted, SubmitError> {
-        let _permit = self.driver_calls.acquire().await;
-        self.view.submit(transaction, test_only).await
-    }
-
-    /// Returns the best certificate that the node holds for a transaction in the pool.
-    pub(super) async fn certificate(&self, txid: Txid) -> Option<Certificate> {
-        let _permit = self.driver_calls.acquire().await;
-        self.view.certificate(txid).await
-    }
-
-    /// Returns the votes counted for a transaction that is not yet in a block.
-    pub(crate) async fn support(&self, txid: Txid) -> Option<Support> {
-        let _permit = self.driver_calls.acquire().await;
-        self.view.support(txid).await
     }
 
     /// Returns a transaction's status, from memory if possible.
@@ -114,20 +94,6 @@ impl Reader {
     /// Returns whether the node is in sync, and has no gap (P-10). Otherwise it may lack a payment or its inputs.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.synced() && !is_cut_off(&self.view) && self.view.gap().is_none()
-    }
-
-    /// Fails if the node takes no transactions, because it holds (N-24) or cannot write.
-    pub(crate) fn check_admitting(&self) -> Result<(), RpcError> {
-        match SyncState::of(&self.view) {
-            holding @ SyncState::Holding(_) => {
-                Err(RpcError::new(code::IN_WARMUP, format!("this node is {holding}"), "holding", "use another node"))
-            }
-            stuck if self.view.storage_stall().is_some() => {
-                let hint = "try again later, or use another node";
-                Err(RpcError::new(code::IN_WARMUP, format!("this node is {stuck}"), "syncing", hint))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Returns the text of an address on this network.

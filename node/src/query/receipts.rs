@@ -48,7 +48,7 @@ pub async fn receipt(
     // Read the pool before the chain, so that a payment committed in between is still found.
     let pooled = reader.view.pool.get(&txid).map(|entry| entry.transaction.body.clone());
     let certified = match pooled {
-        Some(body) => reader.certificate(txid).await.map(|certificate| (body, certificate)),
+        Some(body) => reader.driver.certificate(txid).await.map(|certificate| (body, certificate)),
         None => None,
     };
     reader.blocking(move |reader| build(reader, txid, certified.as_ref(), with_description, start)).await

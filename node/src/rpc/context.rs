@@ -4,7 +4,7 @@ use super::bounds::{GUEST_DRIVER_CALLS_MAX, GUEST_STORAGE_READS_MAX, STORAGE_REA
 use super::calls::Calls;
 use super::events::{Router, Waiters};
 use crate::query::{Reader, RpcError};
-use crate::view::{CallerGroup, View};
+use crate::view::{CallerGroup, DriverHandle, View};
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -39,6 +39,8 @@ pub struct Context {
     pub(super) router: Arc<Router>,
     /// The payments that these callers have sent, and that are not verified yet (P-8).
     pub(super) caller_group: Arc<CallerGroup>,
+    /// The way in for their payments.
+    pub(super) driver: Arc<DriverHandle>,
     reader: Reader,
 }
 
@@ -51,16 +53,16 @@ impl Context {
         stop: &CancellationToken,
         unsafe_methods: bool,
     ) -> Self {
-        let reader = |reads_max| Reader::new(Arc::clone(view), stop.clone(), reads_max);
-        let reader = match audience {
-            Audience::Operator => reader(STORAGE_READS_MAX),
-            _ => reader(GUEST_STORAGE_READS_MAX).with_driver_calls(GUEST_DRIVER_CALLS_MAX),
+        let (reads_max, driver) = match audience {
+            Audience::Operator => (STORAGE_READS_MAX, Arc::clone(&view.driver)),
+            _ => (GUEST_STORAGE_READS_MAX, Arc::new(view.driver.limited(GUEST_DRIVER_CALLS_MAX))),
         };
+        let reader = Reader::new(Arc::clone(view), stop.clone(), reads_max).asking(&driver);
         let waiters = Arc::<Waiters>::default();
         let router = Arc::<Router>::default();
         tokio::spawn(Arc::clone(&waiters).run(Arc::clone(view), view.subscribe(), stop.clone()));
         tokio::spawn(Arc::clone(&router).run(Arc::clone(view), view.subscribe(), stop.clone()));
-        Self { calls, waiters, unsafe_methods, audience, router, caller_group: Arc::default(), reader }
+        Self { calls, waiters, unsafe_methods, audience, router, caller_group: Arc::default(), driver, reader }
     }
 
     /// Returns the context for one client's calls, whose reads queue one at a time.

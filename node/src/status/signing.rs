@@ -8,25 +8,12 @@ use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::Height;
 
-impl View {
-    /// Returns the name of the signing state, and the reason if signing is not enabled.
-    pub(crate) fn signing(&self) -> (&'static str, Option<String>) {
-        let outlook = self.outlook();
-        match self.catch_up.hold.load().as_deref() {
-            Some(reason) if self.validator.is_some() => ("disabled", Some(reason.clone())),
-            _ => (word(&outlook.signing), outlook.reason()),
-        }
-    }
-
-    /// Returns the facts that decide whether waiting brings signing back.
-    pub(crate) fn outlook(&self) -> Outlook {
-        Outlook {
-            signing: self.gauges.load().signing,
-            awaited_tip: Some(self.catch_up.awaited_tip.load(Ordering::Relaxed)).filter(|tip| *tip > 0).map(Height),
-            peers_height: Height(self.peers_height.load(Ordering::Relaxed)),
-            liveness: Liveness::of(self),
-            date_ms: date().millis(),
-        }
+/// Returns the name of the signing state, and the reason if signing is not enabled.
+pub(crate) fn state(view: &View) -> (&'static str, Option<String>) {
+    let outlook = Outlook::of(view);
+    match view.catch_up.hold.load().as_deref() {
+        Some(reason) if view.validator.is_some() => ("disabled", Some(reason.clone())),
+        _ => (word(&outlook.signing), outlook.reason()),
     }
 }
 
@@ -92,6 +79,16 @@ pub(crate) struct Outlook {
 }
 
 impl Outlook {
+    pub(crate) fn of(view: &View) -> Self {
+        Self {
+            signing: view.gauges.load().signing,
+            awaited_tip: Some(view.catch_up.awaited_tip.load(Ordering::Relaxed)).filter(|tip| *tip > 0).map(Height),
+            peers_height: Height(view.peers_height.load(Ordering::Relaxed)),
+            liveness: Liveness::of(view),
+            date_ms: date().millis(),
+        }
+    }
+
     /// Returns why signing is not enabled. It says that signing resumes only if waiting is known to help.
     pub fn reason(&self) -> Option<String> {
         const BLOCKS_LOST: &str = "the data directory is empty or older than the vote history, which is intact";

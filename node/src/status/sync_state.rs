@@ -1,6 +1,6 @@
 //! The position of this node relative to the network, for health checks, RPC and progress lines.
 
-use crate::view::{CatchUp, Fetching, Trend, View};
+use crate::view::{Fetching, SyncProgress, Trend, View};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -91,7 +91,7 @@ pub(crate) fn losing_ground(Trend { period, fetched, grown, waits_for_peers, .. 
 
 /// Returns the reason and the remedies if peers are ahead, and this node gets neither blocks nor a snapshot.
 pub(crate) fn missing_source(view: &View) -> Option<String> {
-    let CatchUp { is_archive, lacks_source, is_starved, hold, .. } = &view.catch_up;
+    let SyncProgress { is_archive, lacks_source, is_starved, hold, .. } = &view.catch_up;
     if view.peers.load().is_empty() || view.fetching.load().is_some() || hold.load().is_some() {
         return None;
     }

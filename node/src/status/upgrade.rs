@@ -1,13 +1,11 @@
-//! Readiness of the validators for later rule sets (`SPEC.md` U-4): the engine's input for its
-//! vote, and the operator's notice. `node/docs/UPGRADES.md` is the manual.
+//! The operator's notice of a later rule set (`SPEC.md` U-4). `node/docs/UPGRADES.md` is the manual.
 
 use crate::clock::date_text;
 use crate::network::Listing;
-use crate::view::{Upgrade, View};
+use crate::view::{Upgrade, View, listed_by};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Weight;
 
@@ -15,29 +13,6 @@ use timecoin_protocol::validator::Weight;
 const LOG_TARGET: &str = "timecoin_node::upgrade";
 /// Maximum number of validators that a warning names.
 const NAMES_MAX: usize = 5;
-
-/// Returns the sets that a validator's node lists, newest first; none unless it is connected.
-fn listed_by(view: &View, validator: &PublicKey) -> Vec<Listing> {
-    if view.validator == Some(*validator) {
-        return view.peer_rules.own().to_vec();
-    }
-    view.masternodes.get(validator).map(|node| view.peer_rules.of(&node.peer)).unwrap_or_default()
-}
-
-/// Returns the latest set that each validator of this epoch and the next lists exactly as this node.
-pub(crate) fn ready(view: &View, state: &ChainState) -> BTreeMap<PublicKey, RuleSet> {
-    let latest = |key: PublicKey| {
-        let shared = listed_by(view, &key).into_iter().find(|listing| view.peer_rules.own().contains(listing))?;
-        Some((key, RuleSet::new(shared.number)?))
-    };
-    state
-        .validators
-        .members()
-        .iter()
-        .chain(state.next_validators.members())
-        .filter_map(|member| latest(member.key))
-        .collect()
-}
 
 /// Publishes the coming change of the rules, and logs a new warning.
 pub(crate) fn refresh(view: &View, date_ms: u64) {

@@ -22,7 +22,8 @@ pub fn with_copies(
     copies: &[Arc<CommittedBlock>],
 ) -> Result<u64, StoreError> {
     let (ledger, mut repaired) = (published.overlay().clone(), 0);
-    // A closing block is checked against the blocks below it, so those are stored first.
+    // Each group is checked, and then stored. A block that closes an epoch begins a new group, since its check reads
+    // the blocks below it from the disk.
     for group in copies.chunk_by(|a, b| a.block.header.height < b.block.header.height && !b.block.closing.closes()) {
         let (damaged, mut proven) = (blocks.damaged(), Vec::new());
         let mut wanted = group.iter().filter(|copy| damaged.range_with(copy.block.header.height).is_some()).peekable();

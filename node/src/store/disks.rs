@@ -2,11 +2,14 @@
 
 use super::directory::{STORE_FILES, link_target};
 use super::{SEGMENT_FOLDER, StoreFile};
-use crate::bounds::{DISK_FREE_BYTES_MIN, RESERVE_BYTES};
+use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::platform::{free_bytes, is_same_disk};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+
+/// Smallest and largest size of the file whose space lets a full disk be pruned, in bytes.
+const RESERVE_BYTES: (u64, u64) = (1024 * 1024, 64 * 1024 * 1024);
 
 /// Returns `dir`, and one path on each other disk to which its links and mounts lead.
 pub(crate) fn disks_of(dir: &Path) -> Vec<PathBuf> {

@@ -63,8 +63,6 @@ mod rename;
 mod snapshots;
 mod watched_files;
 
-#[doc(no_inline)]
-pub use crate::compat::store::{Upkeep, UpkeepReport};
 pub use blocks::Heights;
 pub use blocks::folder::SegmentFolder;
 pub(crate) use blocks::listing::SegmentListing;
@@ -98,3 +96,5 @@ pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
 pub(crate) use watched_files::WatchedFiles;
+#[doc(no_inline)]
+pub use {Maintenance as Upkeep, MaintenanceReport as UpkeepReport};

@@ -53,9 +53,9 @@ pub(crate) mod repair;
 mod requests;
 mod trend;
 
-#[doc(no_inline)]
-pub use crate::compat::driver::Level;
 pub use crate::status::sync_state::SyncState;
+#[doc(no_inline)]
+pub use PeerHeights as Level;
 pub(crate) use peer_heights::Lag;
 pub use peer_heights::PeerHeights;
 pub use requests::SnapshotRequests;

@@ -158,6 +158,12 @@ impl PeerHeights {
     pub fn is_caught_up(&self, own: Height, alone: bool) -> bool {
         self.height().map_or(alone, |peers| own.next() >= peers)
     }
+
+    /// Former name of [`is_caught_up`](Self::is_caught_up).
+    #[must_use]
+    pub fn is_level(&self, own: Height, alone: bool) -> bool {
+        self.is_caught_up(own, alone)
+    }
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub struct VerifierOutputs {
 
 /// The source of a message, which must be told the result.
 #[derive(Debug)]
-enum Origin {
+enum ReplyTo {
     Gossip(GossipId, SourcePeer),
     Votes(SourcePeer, Permit),
     Answer(RequestId, SourcePeer),
@@ -51,6 +51,8 @@ enum Origin {
 /// The decoded content of a job.
 enum Message {
     Gossip(Gossiped),
+    /// The payment of a local caller.
+    Payment(Box<Transaction>),
     Votes(Vec<Vote>),
     Response(Response),
 }
@@ -63,6 +65,7 @@ impl Signed for Message {
             }
             Self::Gossip(Gossiped::Proposal(proposal)) => proposal.signature_checks(genesis, checks),
             Self::Gossip(Gossiped::Announcement(announcement)) => announcement.signature_checks(genesis, checks),
+            Self::Payment(payment) => payment.signature_checks(genesis, checks),
             Self::Votes(votes) => votes.iter().for_each(|vote| vote.signature_checks(genesis, checks)),
             Self::Response(response) => response.signature_checks(genesis, checks),
         }
@@ -118,24 +121,23 @@ enum SignerRole {
 
 impl BatchVerifier<'_> {
     /// Decodes a job, and drops the parts that are signed by strangers.
-    fn decode(&self, job: Job) -> Option<(Origin, Message)> {
-        let (from, origin, decoded) = match job {
+    fn decode(&self, job: Job) -> Option<(ReplyTo, Message)> {
+        let (from, reply_to, decoded) = match job {
             Job::Gossip { id, from, topic, bytes } => {
-                (from, Origin::Gossip(id, from), gossip(topic, &bytes).ok().map(Message::Gossip))
+                (from, ReplyTo::Gossip(id, from), gossip(topic, &bytes).ok().map(Message::Gossip))
             }
             Job::Votes { from, bytes, room } => {
-                (from, Origin::Votes(from, room), votes(&bytes).ok().map(Message::Votes))
+                (from, ReplyTo::Votes(from, room), votes(&bytes).ok().map(Message::Votes))
             }
             Job::Answer { request, from, kind, bytes } => {
-                (from, Origin::Answer(request, from), Response::decode(kind, &bytes).ok().map(Message::Response))
+                (from, ReplyTo::Answer(request, from), Response::decode(kind, &bytes).ok().map(Message::Response))
             }
             Job::Local { transaction, test_only, admission } => {
-                let message = Message::Gossip(Gossiped::Transactions(vec![*transaction]));
-                return Some((Origin::Local { test_only, admission }, message));
+                return Some((ReplyTo::Local { test_only, admission }, Message::Payment(transaction)));
             }
         };
         let Some(mut message) = decoded else {
-            self.unreadable(from, origin);
+            self.unreadable(from, reply_to);
             return None;
         };
         // Anyone can make a key and sign with it, so only the signatures of validators are worth a check.
@@ -148,12 +150,12 @@ impl BatchVerifier<'_> {
             Message::Gossip(Gossiped::Proposal(proposal))
                 if is_stranger(&proposal.proposer, proposal.block.header.epoch) =>
             {
-                self.ignore(&origin);
+                self.ignore(&reply_to);
                 return None;
             }
-            Message::Gossip(_) | Message::Response(_) => {}
+            Message::Gossip(_) | Message::Payment(_) | Message::Response(_) => {}
         }
-        Some((origin, message))
+        Some((reply_to, message))
     }
 
     fn role_of(&self, vote: &Vote) -> SignerRole {
@@ -182,59 +184,56 @@ impl BatchVerifier<'_> {
     }
 
     /// Verifies all messages in one batch (K-3). Delivers the valid ones and refuses the others.
-    fn verify(&self, messages: Vec<(Origin, Message)>) {
+    fn verify(&self, messages: Vec<(ReplyTo, Message)>) {
         if messages.is_empty() {
             return;
         }
         self.outputs.view.work.signature_batches.inc();
-        let (origins, groups): (Vec<_>, Vec<_>) =
-            messages.into_iter().map(|(origin, message)| (origin, vec![message])).unzip();
+        let (senders, groups): (Vec<_>, Vec<_>) =
+            messages.into_iter().map(|(reply_to, message)| (reply_to, vec![message])).unzip();
         let verified = verify_all(groups, &self.outputs.view.genesis_hash, self, &mut rand::rng());
-        for (origin, group) in origins.into_iter().zip(verified) {
+        for (reply_to, group) in senders.into_iter().zip(verified) {
             match group.and_then(|mut group| group.pop()) {
-                Some(message) => self.deliver(origin, message),
-                None => self.refuse(origin),
+                Some(message) => self.deliver(reply_to, message),
+                None => self.refuse(reply_to),
             }
         }
     }
 
-    fn deliver(&self, origin: Origin, message: Verified<Message>) {
+    fn deliver(&self, reply_to: ReplyTo, message: Verified<Message>) {
         fn each<T>(parts: Vec<T>) -> Vec<Verified<T>> {
             parts.into_iter().map(Verified::assume_verified).collect()
         }
         match message.into_inner() {
-            Message::Gossip(Gossiped::Transactions(transactions)) => self.transactions(origin, each(transactions)),
+            Message::Gossip(Gossiped::Transactions(transactions)) => self.transactions(reply_to, each(transactions)),
             Message::Gossip(Gossiped::Proposal(proposal)) => {
-                self.proposal(origin, Verified::assume_verified(*proposal))
+                self.proposal(reply_to, Verified::assume_verified(*proposal))
             }
             Message::Gossip(Gossiped::Announcement(announcement)) => {
-                self.announcement(origin, Verified::assume_verified(announcement))
+                self.announcement(reply_to, Verified::assume_verified(announcement))
             }
-            Message::Votes(votes) => self.votes(origin, each(votes)),
-            Message::Response(response) => self.response(origin, Verified::assume_verified(response)),
+            Message::Payment(payment) => self.payment(reply_to, Verified::assume_verified(*payment)),
+            Message::Votes(votes) => self.votes(reply_to, each(votes)),
+            Message::Response(response) => self.response(reply_to, Verified::assume_verified(response)),
         }
     }
 
-    fn transactions(&self, origin: Origin, transactions: Vec<Verified<Transaction>>) {
-        match origin {
-            Origin::Gossip(id, from) => {
-                let bytes = transactions.iter().map(|transaction| transaction.encoded_len()).sum();
-                let source = Source::Gossip(from.tag, GossipTag(id.0));
-                // The engine decides the verdict, since only it can check the ledger rules.
-                (self.hand_over)(Lane::Bulk, DriverInput::Input(Input::Transactions(source, transactions)), bytes);
-            }
-            Origin::Votes(..) | Origin::Answer(..) => {} // not used for transactions
-            Origin::Local { test_only, admission } => {
-                if let Some(transaction) = transactions.into_iter().next() {
-                    let bytes = transaction.encoded_len();
-                    (self.hand_over)(Lane::Bulk, DriverInput::Local { transaction, test_only, admission }, bytes);
-                }
-            }
-        }
+    fn transactions(&self, reply_to: ReplyTo, transactions: Vec<Verified<Transaction>>) {
+        let ReplyTo::Gossip(id, from) = reply_to else { return };
+        let bytes = transactions.iter().map(|transaction| transaction.encoded_len()).sum();
+        let source = Source::Gossip(from.tag, GossipTag(id.0));
+        // The engine decides the verdict, since only it can check the ledger rules.
+        (self.hand_over)(Lane::Bulk, DriverInput::Input(Input::Transactions(source, transactions)), bytes);
     }
 
-    fn votes(&self, origin: Origin, votes: Vec<Verified<Vote>>) {
-        let Origin::Votes(from, _permit) = origin else { return };
+    fn payment(&self, reply_to: ReplyTo, transaction: Verified<Transaction>) {
+        let ReplyTo::Local { test_only, admission } = reply_to else { return };
+        let bytes = transaction.encoded_len();
+        (self.hand_over)(Lane::Bulk, DriverInput::Local { transaction, test_only, admission }, bytes);
+    }
+
+    fn votes(&self, reply_to: ReplyTo, votes: Vec<Verified<Vote>>) {
+        let ReplyTo::Votes(from, _permit) = reply_to else { return };
         let passes_on = self.outputs.view.relay_needs.has_takers(); // relay only on demand (N-36)
         let (now, mut passed_on, mut bytes) = (Instant::now(), Vec::new(), 0);
         let mut fresh = votes;
@@ -281,8 +280,8 @@ impl BatchVerifier<'_> {
         batch.votes.iter().all(|(_, txid)| is_committed(txid))
     }
 
-    fn proposal(&self, origin: Origin, proposal: Verified<Proposal>) {
-        let Origin::Gossip(id, from) = origin else { return };
+    fn proposal(&self, reply_to: ReplyTo, proposal: Verified<Proposal>) {
+        let ReplyTo::Gossip(id, from) = reply_to else { return };
         let role = self.role(&proposal.proposer, proposal.block.header.epoch);
         if role == SignerRole::Member {
             self.outputs.view.heard.insert(proposal.proposer, Instant::now());
@@ -307,49 +306,49 @@ impl BatchVerifier<'_> {
             && self.outputs.votes.insert(name, Instant::now())
     }
 
-    fn announcement(&self, origin: Origin, announcement: Verified<Announcement>) {
-        let Origin::Gossip(id, _) = origin else { return };
+    fn announcement(&self, reply_to: ReplyTo, announcement: Verified<Announcement>) {
+        let ReplyTo::Gossip(id, _) = reply_to else { return };
         if self.outputs.announcements.try_send((id, announcement)).is_err() {
             self.outputs.view.overload.announcements.count();
             self.verdict(id, Verdict::Ignore);
         }
     }
 
-    fn response(&self, origin: Origin, response: Verified<Response>) {
-        let Origin::Answer(request, from) = origin else { return };
+    fn response(&self, reply_to: ReplyTo, response: Verified<Response>) {
+        let ReplyTo::Answer(request, from) = reply_to else { return };
         let bytes = encoded_len(&*response);
         (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Answered(request, from.tag, response)), bytes);
     }
 
-    fn ignore(&self, origin: &Origin) {
-        match origin {
-            Origin::Gossip(id, _) => self.verdict(*id, Verdict::Ignore),
-            Origin::Answer(request, _) => {
+    fn ignore(&self, reply_to: &ReplyTo) {
+        match reply_to {
+            ReplyTo::Gossip(id, _) => self.verdict(*id, Verdict::Ignore),
+            ReplyTo::Answer(request, _) => {
                 (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Failed(*request)), 0)
             }
-            Origin::Votes(..) | Origin::Local { .. } => {}
+            ReplyTo::Votes(..) | ReplyTo::Local { .. } => {}
         }
     }
 
     /// Refuses a message that does not decode, or ignores it if the peer may follow later
     /// rules (N-25).
-    fn unreadable(&self, from: SourcePeer, origin: Origin) {
+    fn unreadable(&self, from: SourcePeer, reply_to: ReplyTo) {
         let is_excused = self.outputs.view.peer_rules.excuses(&from.peer, Instant::now());
-        if is_excused { self.ignore(&origin) } else { self.refuse(origin) }
+        if is_excused { self.ignore(&reply_to) } else { self.refuse(reply_to) }
     }
 
     /// Refuses a message that is malformed or has a bad signature.
-    fn refuse(&self, origin: Origin) {
-        match origin {
+    fn refuse(&self, reply_to: ReplyTo) {
+        match reply_to {
             // The verdict also lowers the sender's score, since honest peers verify before
             // forwarding.
-            Origin::Gossip(id, _) => self.verdict(id, Verdict::Reject),
-            Origin::Votes(from, _) => self.command(Command::Penalize(from.peer, Offence::InvalidVote)),
-            Origin::Answer(request, from) => {
+            ReplyTo::Gossip(id, _) => self.verdict(id, Verdict::Reject),
+            ReplyTo::Votes(from, _) => self.command(Command::Penalize(from.peer, Offence::InvalidVote)),
+            ReplyTo::Answer(request, from) => {
                 self.command(Command::Penalize(from.peer, Offence::InvalidAnswer));
                 (self.hand_over)(Lane::Urgent, DriverInput::Input(Input::Failed(request)), 0);
             }
-            Origin::Local { admission, .. } => {
+            ReplyTo::Local { admission, .. } => {
                 let _ = admission.send(Err(SubmitError::Signature));
             }
         }

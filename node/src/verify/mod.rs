@@ -48,13 +48,13 @@ mod batch;
 mod decode;
 mod proposals;
 
-#[doc(hidden)]
-pub use crate::compat::verify::{Checked, From};
 pub use batch::VerifierOutputs;
+#[doc(hidden)]
+pub use {DriverInput as Checked, SourcePeer as From};
 
 use crate::bounds::{
-    VERIFY_BATCH_PAUSE, VERIFY_BATCH_TARGET, VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX, VERIFY_TAKE_BYTES_MAX,
-    VERIFY_TAKE_MAX, VERIFY_THREADS_MAX, VERIFY_URGENT_BYTES_MAX, VERIFY_URGENT_MAX,
+    VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX, VERIFY_TAKE_BYTES_MAX, VERIFY_TAKE_MAX, VERIFY_THREADS_MAX,
+    VERIFY_URGENT_BYTES_MAX, VERIFY_URGENT_MAX,
 };
 use crate::failure::Failure;
 use crate::network::{GossipId, Permit, RequestKind};
@@ -69,6 +69,12 @@ use timecoin_protocol::keys::Verified;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::Topic;
 use tokio::sync::oneshot;
+
+/// Number of callers' payments below which a verifier waits for more. Larger batches are hardly cheaper.
+const VERIFY_BATCH_TARGET: usize = 32;
+/// Time for which a verifier waits for more payments of callers. The driver needs longer for its backlog of
+/// small messages.
+const VERIFY_BATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
 
 /// A peer's network id and engine tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

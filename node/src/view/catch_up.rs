@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 /// The state that `sync` and the driver share with each other and with readers.
 #[derive(Debug, Default)]
-pub(crate) struct CatchUp {
+pub(crate) struct SyncProgress {
     /// Whether this node fetches all blocks, and never a snapshot.
     pub(crate) is_archive: AtomicBool,
     /// The tip of the vote history while it is ahead of the chain, otherwise 0 (D-16).

@@ -1,6 +1,5 @@
 //! The state of the node's disks, which readers get even while a disk hangs.
 
-use crate::bounds::DISK_READ_WAIT_MS_MAX;
 use crate::mutex::lock;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::DashMap;
@@ -8,6 +7,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+/// Time that health checks and metrics wait for a read, in milliseconds. Then they use the previous result.
+const DISK_READ_WAIT_MS_MAX: u64 = 1_000;
 
 /// The result of the health checks' read of the data directory.
 #[derive(Clone, Debug)]

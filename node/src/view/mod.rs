@@ -1,15 +1,19 @@
-//! The node's state as seen by RPC, pages, metrics and status lines.
+//! The state that the node's threads share, and that RPC, pages, metrics and status lines read.
 //!
-//! The engine belongs to one thread, and is ahead of the disk. Readers must neither slow it down nor
-//! see what a crash could undo. So they read a copy, the [`View`], which the writer updates from the
-//! engine's events once those are durable. It is a read model, as in CQRS.
+//! The [`View`] is a blackboard: each component posts its own facts there, and any may read them. Its core is a copy
+//! of the engine's pool and chain. The engine belongs to one thread, and is ahead of the disk, but readers must
+//! neither slow it down nor see what a crash could undo.
 //!
-//! ```text
-//! writer ── durable events ──► View ─┬─ single values: height, peers, gauges ─► metrics, status
-//! swarm, verifiers, sync ────►       ├─ pin: pool and ledger of one moment ───► balances, histories
-//!                                    └─ subscribe: ViewEvent ─────────────────► WebSockets, pages
-//! driver ◄── Call: submit a payment, ask for its votes ──────────────────────── RPC
-//! ```
+//! | Part | Written by |
+//! |---|---|
+//! | pool, outcomes, chain state, gauges, events | the driver's `ViewWriter`, once a turn is durable |
+//! | peers, and this node's addresses | the swarm |
+//! | validators' nodes, the clock's offset, the coming rules | validator discovery |
+//! | validators that are heard or accused | the verifiers, and the driver |
+//! | downloads and their obstacles | the tasks of `sync`, and the driver |
+//! | disks and files | the monitors in `node`, and the health checks |
+//!
+//! Payments go the other way, through a `DriverHandle` (`calls.rs`).
 //!
 //! There are four ways to read:
 //!
@@ -53,17 +57,18 @@ mod weights;
 mod work;
 
 #[doc(no_inline)]
-pub use crate::compat::view::News;
+pub use ViewEvent as News;
 pub(crate) use backlog::CallerGroup;
+pub(crate) use calls::DriverHandle;
 pub use calls::{Call, Question, SubmitError};
 pub use catch_up::Fetching;
-pub(crate) use catch_up::{CatchUp, Trend};
+pub(crate) use catch_up::{SyncProgress, Trend};
 pub use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use events::ViewEvent;
 pub(crate) use gap::{GapCause, Hearing, Heartbeat};
 pub use network::MasternodeEntry;
-pub(crate) use network::{Invitation, Upgrade};
+pub(crate) use network::{Invitation, Upgrade, listed_by, ready_rules};
 pub use payments::{Outcome, PoolEntry};
 pub(crate) use pinned::Pinned;
 pub(crate) use pool::{Pool, parties};
@@ -71,7 +76,7 @@ pub(crate) use queued_gossip::QueuedGossip;
 pub(crate) use tip::{Arrival, TipAge};
 pub(crate) use weights::{real_total, real_weight};
 
-use crate::bounds::{BLOCK_EVENTS_MAX, EVENTS_MAX};
+use crate::bounds::EVENTS_MAX;
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
@@ -82,7 +87,7 @@ use libp2p::{Multiaddr, PeerId};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::EvidenceKind;
 use timecoin_protocol::engine::{Admitted, Gauges, Participation, Status, Support, Time};
@@ -94,13 +99,12 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::trust::TrustedSet;
 use timecoin_protocol::validator::Height;
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{broadcast, mpsc, watch};
 
+/// Maximum number of blocks that wait for a subscriber to blocks alone, such as the snapshot writer.
+const BLOCK_EVENTS_MAX: usize = 64;
 /// A node counts as in sync if its last block is at most this many block intervals old.
 const NEW_BLOCK_INTERVALS: u64 = 2;
-
-/// Timeout for a reader's query of a transaction's votes.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The node's state, shared with readers.
 #[derive(Debug)]
@@ -122,9 +126,11 @@ pub struct View {
     pub watched: ArcSwap<Vec<WatchedValidator>>,
     /// The configuration file, if the node has one.
     pub(crate) config_file: OnceLock<PathBuf>,
+    /// The way in. It is here because programs submit through the view; RPC has handles of its own.
+    pub(crate) driver: Arc<DriverHandle>,
     clock: Clock,
 
-    // Written by the driver (`driver/readers.rs`), after the turn is durable.
+    // Written by the driver (`driver/view_writer.rs`), after the turn is durable.
     /// The chain state after the last block.
     pub state: ArcSwap<ChainState>,
     /// The arrival of the last block.
@@ -185,7 +191,7 @@ pub struct View {
 
     // Written by the tasks of `sync`, except as `catch_up.rs` says. The start sets the first preference.
     /// The obstacles to catching up.
-    pub(crate) catch_up: CatchUp,
+    pub(crate) catch_up: SyncProgress,
     /// The snapshot download in progress, if any.
     pub fetching: ArcSwapOption<Fetching>,
     /// Whether a snapshot is preferred to blocks when this node is far behind.
@@ -194,7 +200,6 @@ pub struct View {
     // Written by RPC, or by the program that embeds the node.
     /// Whether networking is enabled. The swarm watches this.
     pub network_active: watch::Sender<bool>,
-    calls: mpsc::Sender<Call>,
 
     // Written by several components, which each field names.
     /// Stored blocks, transactions and outputs, at least up to `state`.
@@ -219,7 +224,7 @@ pub struct View {
     /// The directory writes this node's demand, and the swarm that of its peers.
     pub relay_needs: Arc<RelayNeeds>,
     /// The state of the disks.
-    /// The disk monitor (`node/disk.rs`) and the health checks write it.
+    /// The monitors (`node/disk.rs`, `node/files.rs`) and the health checks write it.
     pub(crate) disks: disks::Disks,
     /// Counts of messages dropped because a queue was full.
     /// Each sender counts its own; the metrics task counts the events that it missed.
@@ -249,7 +254,7 @@ impl View {
             first_set: TrustedSet::of_genesis(&genesis),
             snapshots: KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&genesis)),
             current: pinned::Current::new(&chain),
-            catch_up: CatchUp::default(),
+            catch_up: SyncProgress::default(),
             own_votes: omissions::OwnVotes::default(),
             swarm: SwarmHandles::default(),
             fetching: ArcSwapOption::empty(),
@@ -296,7 +301,7 @@ impl View {
             watched: ArcSwap::default(),
             events: broadcast::channel(EVENTS_MAX).0,
             blocks: broadcast::channel(BLOCK_EVENTS_MAX).0,
-            calls,
+            driver: Arc::new(DriverHandle::new(calls)),
         }
     }
 
@@ -396,25 +401,18 @@ impl View {
     /// # Errors
     /// [`SubmitError`]: refused, badly signed, or too many calls at once.
     pub async fn submit(&self, transaction: Transaction, test_only: bool) -> Result<Admitted, SubmitError> {
-        let (reply, answer) = oneshot::channel();
-        let call = if test_only { Call::Test(transaction, reply) } else { Call::Submit(transaction, reply) };
-        self.calls.try_send(call).map_err(|_| SubmitError::Busy)?;
-        answer.await.map_err(|_| SubmitError::Busy)?
+        self.driver.submit(transaction, test_only).await
     }
 
     /// Returns the best certificate that the node holds for a transaction in the pool.
     pub async fn certificate(&self, txid: Txid) -> Option<Certificate> {
-        let (reply, answer) = oneshot::channel();
-        self.calls.send(Call::Ask(Question::Certificate(txid, reply))).await.ok()?;
-        answer.await.ok()?
+        self.driver.certificate(txid).await
     }
 
     /// Returns the votes counted for a transaction that is not yet in a block, or `None` if the
     /// driver is busy.
     pub async fn support(&self, txid: Txid) -> Option<Support> {
-        let (reply, answer) = oneshot::channel();
-        self.calls.try_send(Call::Ask(Question::Support(txid, reply))).ok()?;
-        tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok()?.ok()
+        self.driver.support(txid).await
     }
 
     /// Looks up a transaction's status in the pool, the recent outcomes and the blocks.

@@ -1,13 +1,16 @@
 //! The pool as readers pin it. An index by address spares a wallet's call the payments of others.
 
 use super::PoolEntry;
-use crate::bounds::INDEXED_PARTIES_MAX;
 use hashbrown::{DefaultHashBuilder, HashSet};
 use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Lock, Transaction};
+
+/// Number of payers and payees up to which a pool transaction is indexed by each, at under 500
+/// bytes per entry. Larger transactions are read by every address query.
+const INDEXED_PARTIES_MAX: usize = 8;
 
 /// The payments that are in no block. A clone shares all memory, and does not see later changes.
 #[derive(Clone, Debug, Default)]

@@ -16,6 +16,7 @@ mod history;
 mod intake;
 mod joining;
 mod later_rules;
+mod layers;
 mod local_payments;
 mod network;
 mod operator;

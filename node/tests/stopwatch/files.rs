@@ -178,11 +178,14 @@ fn a_validator_votes_on_whatever_happens_to_its_history_d_32() {
 #[test]
 fn a_validator_misses_the_files_of_its_next_start_and_writes_no_key_d_32() {
     let mut operator = Operator::of(1);
-    operator
-        .shell("mkdir backup; cp -a node-1 genesis.toml backup || true; timed init --output other --validators 1")
-        .ok();
-    let files =
-        ["node-1/validator.key", "node-1/node.key", "genesis.toml", "node-1/config.toml", "node-1/data/rpc.cookie"];
+    operator.shell("mkdir backup; cp -a node-1 backup || true; timed init --output other --validators 1").ok();
+    let files = [
+        "node-1/validator.key",
+        "node-1/node.key",
+        "node-1/genesis.toml",
+        "node-1/config.toml",
+        "node-1/data/rpc.cookie",
+    ];
     for (mishap, count) in [("mv $F $F.away", 5), ("cp other/$F $F", 3), (DELETE, 5)] {
         let for_each = |script: &str| format!("for F in {}; do {script}; done", files[..count].join(" "));
         let told = operator.cause(&for_each(mishap), &files[..count]);

@@ -32,7 +32,7 @@ pub struct Evidence {
     pub pools: Vec<u64>,
 }
 
-/// A payment without a conflict.
+/// The node's answers about a payment that is not part of a double spend.
 #[derive(Clone, Copy, Debug)]
 pub struct PaymentEvidence {
     /// Its id.

@@ -1,11 +1,11 @@
 //! The banner that `timed dev` prints once the network is up.
 
 use super::endpoints::{Endpoints, NodeEndpoints};
+use crate::cli::console;
 use crate::cli::devnet::{Devnet, FUNDS, dev_phrase, phrase_file};
 use crate::cli::failure::Failure;
 use crate::cli::output::{BOLD, DIM, GOOD, Output, WARN, styled};
 use crate::cli::program::{program, quoted};
-use crate::cli::timed::console;
 use crate::version::speed_advice;
 use crate::wallet::format_time;
 use serde_json::json;

@@ -1,9 +1,9 @@
 //! Makes one real payment over RPC to demonstrate the network and its speed.
 
+use crate::cli::console;
 use crate::cli::devnet::{Devnet, funded_keys};
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
-use crate::cli::timed::console;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use timecoin_client::Client;

@@ -3,7 +3,7 @@
 use super::network::RunningNetwork;
 use crate::cli::devnet::{Devnet, FUNDS, dev_address, funded_keys};
 use crate::cli::failure::{Failure, Misuse};
-use crate::cli::timed::own_address;
+use crate::cli::own_address;
 use crate::node::Node;
 use crate::wallet::{Voucher, replace_private};
 use serde::Serialize;

@@ -11,11 +11,11 @@ mod servers;
 mod status;
 
 use super::STOP_GRACE;
+use super::console::{self, end_line};
 use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
 use super::failure::{Failure, Misuse};
+use super::logging;
 use super::output::Output;
-use super::timed::console::{self, end_line};
-use super::timed::logging;
 use crate::config::LogConfig;
 use crate::exit::Exit;
 use crate::platform::StopSignals;

@@ -2,10 +2,10 @@
 
 use super::servers::{Ports, Servers, preferred_ports, save_ports, wallet_page};
 use crate::cli::STOP_GRACE;
+use crate::cli::console;
 use crate::cli::devnet::{Devnet, NodeKeys, node_directory};
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
-use crate::cli::timed::console;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
 use crate::node::{Node, NodeOptions, StartError, keypair};

@@ -1,6 +1,6 @@
 //! Addresses and ports of the servers of a development network.
 
-use crate::cli::timed::own_address;
+use crate::cli::own_address;
 use crate::config::{host_name, web_origin};
 use crate::node::{Node, NodeOptions};
 use crate::rpc::{Pages, PublicOptions, RpcOptions};

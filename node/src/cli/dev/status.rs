@@ -1,9 +1,10 @@
 //! The network's status line: redrawn on a terminal, printed every 10 s otherwise.
 
 use super::network::RunningNetwork;
+use crate::cli::console;
 use crate::cli::output::{Output, WARN, styled};
-use crate::cli::timed::console;
 use crate::node::Node;
+use crate::status::signing;
 use crate::view::{Outcome, ViewEvent};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -101,7 +102,7 @@ impl Snapshot {
 /// the network stands still, and the status line would not say why.
 pub fn warn_of_disabled(network: &RunningNetwork, output: Output) {
     for (number, node) in (1..).zip(&network.nodes) {
-        let (_, Some(reason)) = node.view.signing() else { continue };
+        let (_, Some(reason)) = signing::state(&node.view) else { continue };
         console::event(output, &json!({"event": "not_signing", "node": number, "reason": reason}), || {
             let remedy = "If no blocks come, start a new network with an empty --data-dir.";
             styled(WARN, &format!("node {number} does not sign: {reason}. {remedy}"))

@@ -2,7 +2,7 @@
 
 use super::limits::{Claimant, Limits};
 use crate::cli::Failure;
-use crate::cli::devnet::now_ms;
+use crate::clock::date;
 use crate::wallet::replace_private;
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
@@ -36,7 +36,7 @@ impl ClaimsFile {
             let path = self.path.display();
             Failure::input(format!("cannot read the claims in {path}: {error}. Move the file away to forget them"))
         })?;
-        let seconds = now_ms() / 1_000;
+        let seconds = date().millis() / 1_000;
         for (claimant, date) in content.claims.into_iter().filter(|_| content.genesis == self.genesis) {
             limits.restore(claimant, Duration::from_secs(seconds.saturating_sub(date)), Instant::now());
         }
@@ -44,7 +44,7 @@ impl ClaimsFile {
     }
 
     pub(super) fn save(&self, limits: &Limits) -> Result<(), Failure> {
-        let seconds = now_ms() / 1_000;
+        let seconds = date().millis() / 1_000;
         let claims =
             limits.ages(Instant::now()).map(|(claimant, age)| (claimant, seconds.saturating_sub(age.as_secs())));
         let content = serde_json::json!(Content { genesis: self.genesis, claims: claims.collect() });

@@ -1,8 +1,8 @@
 //! `timed db`: maintenance of a node's files (`SPEC.md` D-22).
 
 use crate::bounds::{DISK_FREE_BYTES_MIN, EPOCHS_KEPT_MIN};
+use crate::cli::failure::file_advice::link_note;
 use crate::cli::failure::{Failure, Misuse};
-use crate::cli::file_advice::link_note;
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
 use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;

@@ -77,7 +77,7 @@ impl HealthcheckArgs {
             Some(identity(peer, &file.canonicalize().ok()?))
         });
         let path = if self.verbose { "healthz?verbose" } else { "readyz" };
-        Ok((format!("http://{}/{path}", super::own_address(listen)), expected))
+        Ok((format!("http://{}/{path}", crate::cli::own_address(listen)), expected))
     }
 }
 

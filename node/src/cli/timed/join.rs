@@ -1,6 +1,5 @@
 //! Gets a network's description from bootstrap peers, and says whom the user trusts for it (N-44).
 
-use crate::bounds::DESCRIPTION_PEERS_MAX;
 use crate::cli::failure::{Failure, NETWORK};
 use crate::config::Description;
 use crate::network::{FetchError, LocalAddresses, fetch_descriptions};
@@ -11,6 +10,9 @@ use timecoin_client::text::{TEXT_BYTES_MAX, clean_text};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
+
+/// Maximum number of bootstrap addresses that are taken from a description.
+const DESCRIPTION_PEERS_MAX: usize = 16;
 
 const ALTERNATIVES: &str =
     "Try another peer, or get the genesis file from the network's operators and pass it with --genesis";

@@ -2,7 +2,6 @@
 
 mod compose;
 mod configuration;
-pub(super) mod console;
 mod db;
 mod flags;
 mod genesis;
@@ -10,9 +9,7 @@ mod healthcheck;
 mod history;
 mod init;
 mod join;
-mod json_log;
 mod keys;
-pub(super) mod logging;
 mod monitor;
 mod new_config;
 mod new_directory;
@@ -24,18 +21,15 @@ mod run;
 mod snapshot;
 mod validator;
 
-pub use genesis::{DeclarationError, Problems};
-
-use super::Workload;
 use super::completions::Completions;
 use super::dev::DevArgs;
 use super::failure::Failure;
 use super::faucet::FaucetArgs;
 use super::output::Output;
+use super::{Workload, console};
 use crate::exit::Exit;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::process::ExitCode;
 
 /// The TimeCoin node.
@@ -103,17 +97,6 @@ enum Command {
     Healthcheck(healthcheck::HealthcheckArgs),
     /// Print a completion script for a shell.
     Completions(Completions),
-}
-
-/// Returns the local address of a service that listens on `listen`: loopback, if it listens on all
-/// interfaces.
-pub(super) fn own_address(listen: SocketAddr) -> SocketAddr {
-    let ip = match listen.ip() {
-        ip if !ip.is_unspecified() => ip,
-        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-    };
-    SocketAddr::new(ip, listen.port())
 }
 
 /// Runs the command line of this process.

@@ -7,6 +7,7 @@ use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::query::{duration, percent};
 use crate::status::health::margin_warning;
 use crate::status::quorum::{Heard, duplicate_peer_id, launch, names};
+use crate::status::signing;
 use crate::status::validators::{ValidatorStatuses, Vote};
 use crate::view::{View, ViewEvent};
 use std::collections::HashMap;
@@ -114,7 +115,7 @@ impl Monitor {
 
     /// Logs the remedy each minute while a validator with a vote does not sign.
     fn log_signing(&mut self, view: &View) {
-        let outlook = view.outlook();
+        let outlook = signing::Outlook::of(view);
         let has_vote = view.validator.is_some_and(|key| view.state.load().validators.index_of(&key).is_some());
         let reason = outlook.reason().filter(|_| has_vote);
         self.unsigned_ticks = if reason.is_some() { self.unsigned_ticks + 1 } else { 0 };

@@ -1,6 +1,6 @@
 //! Catch-up progress: a redrawn line on a terminal, or a log line every 10 s otherwise.
 
-use super::console::{end_line, redraw};
+use crate::cli::console::{end_line, redraw};
 use crate::cli::output::Output;
 use crate::query::{duration, percent};
 use crate::status::sync_state::{losing_ground, trend};

@@ -1,12 +1,12 @@
 //! `timed run`: runs one node until it is told to stop.
 
-use super::console::{self, end_line};
 use super::flags::NodeFlags;
-use super::{join, json_log, logging, monitor, progress, role};
-use crate::cli::STOP_GRACE;
+use super::{join, monitor, progress, role};
+use crate::cli::console::{self, end_line};
 use crate::cli::devnet::write_genesis;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, styled};
+use crate::cli::{STOP_GRACE, json_log, logging};
 use crate::config::{Description, NodeConfig, is_json, parse, public_description};
 use crate::exit::Exit;
 use crate::node::{Node, NodeBuilder};

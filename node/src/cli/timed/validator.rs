@@ -24,7 +24,7 @@ impl ValidatorCommand {
         let Self::Status(files) = self;
         let config = files.read()?;
         let rpc = config.rpc.clone().ok_or(Misuse::RpcOff)?;
-        let url = format!("http://{}", super::own_address(rpc.listen));
+        let url = format!("http://{}", crate::cli::own_address(rpc.listen));
         // A stopped node has no cookie. Let the call report that it is not running.
         let cookie = rpc.cookie.filter(|file| file.exists());
         let client = Client::new(&url, cookie.as_deref())?;

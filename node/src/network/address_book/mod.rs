@@ -12,14 +12,16 @@ pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
 pub(crate) use own::{LocalAddresses, Reach};
 
 use super::BootstrapInfo;
-use crate::bounds::{
-    ADDED_ADDRESSES_MAX, KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX,
-    TURNED_AWAY_PAUSE_MS,
-};
+use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
+
+/// Pause before a node with enough peers dials a full one again, in milliseconds.
+const TURNED_AWAY_PAUSE_MS: u64 = 60_000;
+/// Maximum number of addresses that the operator can add to a running node. Further ones are refused.
+pub(super) const ADDED_ADDRESSES_MAX: usize = 64;
 
 /// The target of a dial.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -352,7 +354,7 @@ impl AddressBook {
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
-        // The backoff goes on, since this peer may be on another network too.
+        // The peer may yet turn out to be of another network. Without the failures, it would be redialled at once.
         entry.failures = entry.failures.max(known.failures);
         known.given.into_iter().for_each(|given| entry.give(given));
     }

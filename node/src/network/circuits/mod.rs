@@ -15,7 +15,6 @@ pub(super) use server::Server;
 use super::address_book::{Reach, is_circuit, is_loopback, is_private, split_peer};
 use super::config::NetworkError;
 use super::peers::{Action, PeerManager};
-use crate::bounds::{DIRECT_RETRY_MS, PROBE_INTERVAL_MS};
 use libp2p::core::transport::ListenerId;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ListenOpts;
@@ -26,6 +25,11 @@ use reservations::Reservations;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::ANNOUNCED_ADDRESS_BYTES_MAX;
+
+/// Interval between direct dials of a peer that is connected through a relay, in milliseconds.
+const DIRECT_RETRY_MS: u64 = 30_000;
+/// Interval between a relay's probes of a validator, in milliseconds (N-40).
+const PROBE_INTERVAL_MS: u64 = 30_000;
 
 /// A validator that has a reservation with this node.
 #[derive(Debug)]

@@ -1,12 +1,19 @@
 //! A validator's reservations with relays, and what their probes show (`SPEC.md` N-39, N-40).
 
-use crate::bounds::{PROBE_TIMEOUT_MS, PROBE_VALID_MS, RELAYS_WANTED, RESERVE_PAUSE_MS_MAX};
+use crate::bounds::{CONNECT_TIMEOUT_MS, RELAYS_WANTED};
 use crate::network::address_book::Reach;
 use libp2p::core::transport::ListenerId;
 use libp2p::swarm::ListenOpts;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+/// Maximum pause before a relay that has refused is asked again, in milliseconds.
+const RESERVE_PAUSE_MS_MAX: u64 = 30_000;
+/// Time after a reservation by which its first probe has arrived, in milliseconds.
+const PROBE_TIMEOUT_MS: u64 = CONNECT_TIMEOUT_MS + 3_000;
+/// Time for which a probe shows a node to be reachable, in milliseconds. One probe may be lost.
+const PROBE_VALID_MS: u64 = 2 * super::PROBE_INTERVAL_MS + PROBE_TIMEOUT_MS;
 
 /// A connected peer that offers to relay.
 #[derive(Debug)]

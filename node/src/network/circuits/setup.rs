@@ -1,6 +1,6 @@
 //! The settings of libp2p's relay (`SPEC.md` N-39).
 
-use crate::bounds::{CIRCUITS_MAX, CIRCUITS_PER_PEER_MAX, VALIDATOR_PEERS_MAX};
+use crate::bounds::VALIDATOR_PEERS_MAX;
 use crate::network::config::NetworkConfig;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::behaviour::ExternalAddrConfirmed;
@@ -11,6 +11,10 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// Maximum number of circuits through one relay.
+const CIRCUITS_MAX: usize = 256;
+/// Number of a validator's circuits through one relay above which it can open no more.
+const CIRCUITS_PER_PEER_MAX: usize = 64;
 /// Lifetime of reservations and circuits. In practice they end with their connections.
 const LIFETIME: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// Number of circuits that a validator may ask for at once.

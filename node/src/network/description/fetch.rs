@@ -1,10 +1,7 @@
 //! The newcomer's side: a swarm with a throwaway key, which asks one peer. A name that lists several gets a swarm for each.
 
-use super::{Descriptions, Piece};
-use crate::bounds::{
-    CONNECT_TIMEOUT_MS, DESCRIPTION_BYTES_MAX, DESCRIPTION_MS_MAX, DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX,
-    PIECE_INTERVAL_MS,
-};
+use super::{DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX, Descriptions, Piece};
+use crate::bounds::{CONNECT_TIMEOUT_MS, DESCRIPTION_BYTES_MAX, PIECE_INTERVAL_MS};
 use crate::network::names::DESCRIPTION;
 use crate::network::peers::dial_errors;
 use crate::network::transport;
@@ -19,6 +16,8 @@ use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
+/// Time limit for a whole description from a near peer, in milliseconds.
+const DESCRIPTION_MS_MAX: u64 = 20_000;
 /// Delay before a piece is requested again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 

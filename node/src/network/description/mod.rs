@@ -7,13 +7,16 @@ mod fetch;
 pub(crate) use fetch::{FetchError, fetch_descriptions};
 
 use super::names::DESCRIPTION;
-use crate::bounds::{DESCRIPTION_PIECE_BYTES, DESCRIPTION_PIECE_MS_MAX};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 use libp2p::request_response::{self, ProtocolSupport};
 use std::io;
 use std::time::Duration;
 
+/// Size of each piece of a description but the last, in bytes.
+const DESCRIPTION_PIECE_BYTES: usize = 64 << 10;
+/// Time limit for the next piece of a description from a near peer, in milliseconds.
+const DESCRIPTION_PIECE_MS_MAX: u64 = 5_000;
 /// Maximum number of streams on a connection. A stream ends once its answer is in the socket, so a newcomer that spaces
 /// its requests can have many in flight.
 const STREAMS_MAX: usize = 2;

@@ -3,12 +3,13 @@
 //! In a small network all nodes receive a message at the same moment, and each would forward it to
 //! all others. Those copies were almost half the traffic of a node.
 
-use crate::bounds::DIRECT_PROPOSAL_BYTES_MAX;
 use libp2p::PeerId;
 use std::collections::{HashMap, HashSet};
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::codec::decode;
 
+/// Maximum size of a proposal that goes to all peers at once, in bytes: about 50 validators (N-42).
+const DIRECT_PROPOSAL_BYTES_MAX: usize = 4 * 1024;
 /// Maximum number of peers, or else of validators, that get a validator's payments directly.
 const RECIPIENTS_MAX: usize = 32;
 

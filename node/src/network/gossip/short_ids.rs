@@ -4,7 +4,6 @@
 //! only six bytes afterwards. The receiver restores the exact bundle or none, so signatures and
 //! penalties are unaffected.
 
-use crate::bounds::{SHORT_ID_CANDIDATES_MAX, SHORT_IDS_MAX, SHORT_VOTES_VALIDATORS_MIN};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use timecoin_protocol::bounds::VOTES_PER_BATCH_MAX;
@@ -15,6 +14,12 @@ use timecoin_protocol::keys::{PublicKey, Signature};
 use timecoin_protocol::validator::Epoch;
 use timecoin_protocol::wire::{Vote, VoteBundle};
 
+/// Number of txids and keys in each of two generations of short ids, about 4 MB in all (N-37).
+const SHORT_IDS_MAX: usize = 32_768;
+/// Number of validator nodes from which votes are sent in short form (N-37).
+const SHORT_VOTES_VALIDATORS_MIN: usize = 11;
+/// Maximum number of values with the same prefix that are compared with a short id.
+const SHORT_ID_CANDIDATES_MAX: usize = 64;
 /// First bytes of a short bundle. No valid bundle starts with zero, the length of an empty list.
 pub(super) const SHORT: [u8; 2] = [0, 0];
 /// First bytes of a request to send a bundle in full.

@@ -3,12 +3,22 @@
 
 use super::setup::{Gossipsub, publish_to};
 use super::short_ids::{Digest, RESEND, SHORT, ShortIds, short_digest, split};
-use crate::bounds::{RESEND_BURST, RESEND_INTERVAL_MS, RESEND_REQUESTS_PER_SECOND_MAX, SHORT_BUNDLES_KEPT};
 use crate::network::Bucket;
 use libp2p::PeerId;
 use libp2p::gossipsub::{MessageId, PublishError, TopicHash};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
+
+/// Number of short bundles that peers can request in full, of up to 17 kB each (N-37).
+const SHORT_BUNDLES_KEPT: usize = 128;
+/// Minimum mean interval between a peer's requests for full bundles, in milliseconds. A peer that
+/// asks more often is sent only full bundles meanwhile.
+const RESEND_INTERVAL_MS: u64 = 1_000;
+/// Number of requests for full bundles that a peer may make at once.
+const RESEND_BURST: u32 = 3;
+/// Requests for full bundles that this node sends per peer and second, with a burst of
+/// [`SHORT_BUNDLES_KEPT`]. An honest peer causes one per [`RESEND_INTERVAL_MS`] (N-37).
+const RESEND_REQUESTS_PER_SECOND_MAX: u32 = 2;
 
 const RESEND_INTERVAL: Duration = Duration::from_millis(RESEND_INTERVAL_MS);
 

@@ -1,11 +1,14 @@
 //! The connections with one peer, of which only one is needed (`SPEC.md` N-38).
 
-use crate::bounds::{CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_SILENCE_MS_MAX, PING_TIMEOUT_MS};
+use crate::bounds::{CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_TIMEOUT_MS};
 use crate::network::transport::is_unsupported;
 use libp2p::ping;
 use libp2p::swarm::ConnectionId;
 use std::time::{Duration, Instant};
 
+/// Time since the last answer from which a ping's timeout closes the connection, in milliseconds: that of the third
+/// ping. TCP alone takes minutes.
+const PING_SILENCE_MS_MAX: u64 = 2 * PING_INTERVAL_MS + 3 * PING_TIMEOUT_MS;
 /// Time within which a working connection answers a ping.
 const PROBE_TIME: Duration = Duration::from_millis(PING_INTERVAL_MS + PING_TIMEOUT_MS);
 /// Maximum time between two connections whose dials have overlapped.

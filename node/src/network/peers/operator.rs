@@ -3,18 +3,21 @@
 //! [`PeerControl`] queues each change for the swarm task and waits for its result, so a success
 //! means that the [`PeerManager`] has made the change.
 
-use super::penalties::Ban;
+use super::penalties::{Ban, OPERATOR_BANS_MAX};
 use super::{Action, PeerManager};
-use crate::bounds::{
-    ADDED_ADDRESSES_MAX, ADDRESS_BYTES_MAX, OPERATOR_BANS_MAX, PEER_ORDER_TIMEOUT_MS, PEER_ORDERS_MAX,
-};
-use crate::network::address_book::{split_peer, why_undialable};
+use crate::bounds::ADDRESS_BYTES_MAX;
+use crate::network::address_book::{ADDED_ADDRESSES_MAX, split_peer, why_undialable};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
+
+/// Maximum number of the operator's orders that wait for the swarm. Further callers are told "busy".
+const PEER_ORDERS_MAX: usize = 64;
+/// Time that an order of the operator waits for the swarm's answer, in milliseconds.
+const PEER_ORDER_TIMEOUT_MS: u64 = 5_000;
 
 /// A change for the swarm task to make, including the sending of its result.
 pub(in crate::network) type Order = Box<dyn FnOnce(&mut PeerManager, Instant) + Send>;

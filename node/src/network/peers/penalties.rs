@@ -1,11 +1,15 @@
 //! Penalties and bans (N-17). Only dishonest behaviour is penalized; being behind, slow or silent
 //! is not.
 
-use crate::bounds::{BANNED_PEERS_MAX, OPERATOR_BANS_MAX, PENALIZED_PEERS_MAX, PENALTY_BAN, PENALTY_DECAY_MS};
+use crate::bounds::{BANNED_PEERS_MAX, PENALIZED_PEERS_MAX, PENALTY_BAN, PENALTY_DECAY_MS};
 use libp2p::PeerId;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use timecoin_protocol::engine::Offence;
+
+/// Maximum number of peers that the operator can ban over RPC. Further bans are refused.
+pub(super) const OPERATOR_BANS_MAX: usize = 1_024;
+const _: () = assert!(OPERATOR_BANS_MAX < BANNED_PEERS_MAX, "automatic bans always have room");
 
 /// Returns the penalty points of an offence (N-17).
 const fn points(offence: Offence) -> u32 {

@@ -1,13 +1,16 @@
 //! The rule sets that nodes list in identify (`SPEC.md` N-25, U-4).
 
 use super::Bucket;
-use crate::bounds::{EXCUSES_BURST, EXCUSES_PER_SECOND_MAX};
 use dashmap::DashMap;
 use libp2p::{PeerId, StreamProtocol};
 use std::time::Instant;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::rules::RuleSet;
 
+/// Faults per second that are excused in a peer that may follow later rules. Others count (N-25).
+const EXCUSES_PER_SECOND_MAX: u32 = 100;
+/// Burst of [`EXCUSES_PER_SECOND_MAX`].
+const EXCUSES_BURST: u32 = 1_000;
 /// Number of rule sets that a node lists, and that are kept of a peer.
 const LISTED_MAX: usize = 2;
 

@@ -3,9 +3,9 @@
 use super::links::{Excess, Links};
 use super::quota::{Quotas, is_download};
 use crate::bounds::{
-    AGENT_CHARS_MAX, DOWNLOAD_UNREAD_BYTES_MAX, EARLY_STALL_MS, IDENTIFY_TIMEOUT_MS, MUTE_TIMEOUT_MS,
-    STRANGER_ANSWERS_BYTES_MAX, SUBSCRIBE_TIMEOUT_MS, TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN,
-    VALIDATOR_ANSWERS_BYTES_MAX, VISIT_MS, VISITORS_MAX, VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
+    AGENT_CHARS_MAX, IDENTIFY_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX, SUBSCRIBE_TIMEOUT_MS,
+    TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX, VISIT_MS,
+    VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
 };
 use crate::network::address_book::{is_circuit, is_quic, subnet};
 use crate::network::{Load, PeerInfo, Permit, RequestKind};
@@ -17,6 +17,16 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_protocol::wire::Topic;
+
+/// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Three
+/// full blocks must overlap to fill a long line, since each stream starts slowly.
+const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Time after which a node that has sent no subscriptions is dialled anew, in milliseconds (N-38).
+const MUTE_TIMEOUT_MS: u64 = 5_000;
+/// Age below which a connection that falls silent casts doubt on its transport, in milliseconds (N-18).
+const EARLY_STALL_MS: u64 = 60_000;
+/// Maximum number of peers above the limit that stay briefly, to ask for other peers (N-19).
+const VISITORS_MAX: usize = 8;
 
 /// One connected peer.
 #[derive(Debug)]

@@ -4,11 +4,13 @@
 //! answer may cost megabytes. So each peer's requests are read from the disk one by one, at the pace of its line.
 
 use super::pending::Asked;
-use crate::bounds::{DOWNLOAD_WAIT_MS_MAX, REQUESTS_PER_PEER_MAX};
+use crate::bounds::{REQUEST_TIMEOUT_MS, REQUESTS_PER_PEER_MAX};
 use libp2p::PeerId;
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
+/// Time after which a waiting request is refused, in milliseconds. Its answer must begin before the peer gives up.
+const DOWNLOAD_WAIT_MS_MAX: u64 = REQUEST_TIMEOUT_MS / 2;
 /// Size of the largest request that may wait behind another, in bytes. Valid ones are smaller.
 const BODY_BYTES_MAX: usize = 64;
 

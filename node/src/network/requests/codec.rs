@@ -2,10 +2,7 @@
 //! length, and the body. Runs in the connection's task, not the swarm's.
 
 use super::pending::{Answer, Question};
-use super::transfers::{STEP_TIME, Transfer};
-use crate::bounds::{
-    ARRIVING_REQUESTS_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX, PROGRESS_BYTES, PROGRESS_STEPS_WRITTEN,
-};
+use super::transfers::{PROGRESS_BYTES, STEP_TIME, Transfer};
 use crate::network::{Load, OutboundId, RequestKind};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
@@ -13,6 +10,14 @@ use std::io;
 use std::sync::Arc;
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use tokio::time::{Instant, timeout_at};
+
+/// Bytes of incomplete requests on one connection. When reached: further requests are refused.
+const ARRIVING_REQUESTS_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Steps of progress that the writer of an answer assesses together. The reader's window opens in
+/// steps of 128 KiB.
+const PROGRESS_STEPS_WRITTEN: u32 = 4;
+/// Declared bytes of the incomplete answers on one connection. When reached: further answers are dropped.
+const CONNECTION_ANSWERS_BYTES_MAX: usize = 48 * 1024 * 1024;
 
 /// A codec for raw bodies, which are decoded elsewhere. It ends streams that make no progress.
 #[derive(Debug, Default)]

@@ -11,7 +11,7 @@ use super::config::NetworkConfig;
 use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, network_name, request_protocol};
 use super::peers::{PeerManager, is_download};
 use super::{Counters, Event, InboundId, OutboundId, RequestFailure, RequestKind};
-use crate::bounds::{REQUEST_DURATION_MS_MAX, REQUEST_STREAMS_MAX};
+use crate::bounds::REQUEST_STREAMS_MAX;
 use backlog::Backlog;
 use codec::BytesCodec;
 use libp2p::PeerId;
@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use transfers::{STEP_TIME, Transfer};
 
+/// Maximum duration of a request, in milliseconds: enough for 4 MiB of blocks at the least rate.
+const REQUEST_DURATION_MS_MAX: u64 = 1_800_000;
 /// Size of an answer that is too short to fill any line, in bytes.
 const PACKET_BYTES: usize = 1_500;
 

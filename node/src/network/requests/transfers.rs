@@ -1,7 +1,7 @@
 //! The progress of long answers (`SPEC.md` N-14). Connections report it here, so that neither the
 //! engine nor a late ping ends a transfer that is merely slow.
 
-use crate::bounds::{ARRIVING_ANSWERS_BYTES_MAX, PROGRESS_BYTES, REQUEST_TIMEOUT_MS};
+use crate::bounds::REQUEST_TIMEOUT_MS;
 use crate::mutex::lock;
 use crate::network::{Load, OutboundId, Permit};
 use libp2p::PeerId;
@@ -10,6 +10,10 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+/// Bytes of an answer that count as progress. With a request's timeout, the least rate is 26 kbit/s.
+pub(super) const PROGRESS_BYTES: usize = 32 * 1024;
+/// Bytes of all incomplete answers up to which progress counts. Beyond this, they gain no more time.
+pub(super) const ARRIVING_ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Time for one step of progress.
 pub(super) const STEP_TIME: Duration = Duration::from_millis(REQUEST_TIMEOUT_MS);
 

@@ -14,7 +14,7 @@ pub(super) use lookup::listed;
 
 use super::address_book::split_peer;
 use super::config::NetworkError;
-use crate::bounds::{CONNECT_TIMEOUT_MS, DIRECT_HEAD_START_MS};
+use crate::bounds::CONNECT_TIMEOUT_MS;
 use futures::future::{Either, ready};
 use libp2p::core::ConnectedPoint;
 use libp2p::core::muxing::StreamMuxerBox;
@@ -32,6 +32,8 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
+/// Delay of the handshake on a circuit, in milliseconds, so that a direct dial wins.
+const DIRECT_HEAD_START_MS: u64 = 1_000;
 /// Time after which a connection that no protocol uses is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 

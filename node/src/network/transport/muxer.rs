@@ -96,8 +96,8 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
 
 #[cfg(test)]
 mod tests {
+    use super::super::unread::{UNREAD_BYTES_FORGIVEN_PER_MS, UNREAD_BYTES_MAX};
     use super::*;
-    use crate::bounds::{UNREAD_BYTES_FORGIVEN_PER_MS, UNREAD_BYTES_MAX};
     use futures::AsyncReadExt;
     use futures::io::Cursor;
     use libp2p::core::muxing::StreamMuxerExt;

@@ -4,7 +4,6 @@
 //! bytes are counted as they leave the socket and as they leave the streams, and the socket is not
 //! read while the difference is too large. A connection that stays stuck fails its pings (N-18).
 
-use crate::bounds::{UNREAD_BYTES_FORGIVEN_PER_MS, UNREAD_BYTES_MAX};
 use futures::{AsyncRead, AsyncWrite, ready};
 use std::io;
 use std::pin::Pin;
@@ -14,6 +13,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 
+/// Bytes of a TCP connection that no stream has read. When reached: the socket is not read.
+pub(super) const UNREAD_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Bytes per millisecond that leave [`UNREAD_BYTES_MAX`] unread: frame headers and dropped streams.
+pub(super) const UNREAD_BYTES_FORGIVEN_PER_MS: usize = 128;
 /// Pause before a connection at its limit is checked again.
 const PAUSE: Duration = Duration::from_millis(2);
 

@@ -1,5 +1,5 @@
-//! Routes events to the subscribers of the addresses, txids or blocks that they involve, so a
-//! payment costs the same however many other subjects are watched.
+//! Delivers events to subscriptions. They are indexed by the address or txid that they watch, so a payment is looked
+//! up once, instead of being tested against each subscription.
 
 use super::filter::{Filter, Notification, Subject, movement, transactions};
 use crate::mutex::lock;
@@ -22,12 +22,12 @@ use tokio_util::sync::CancellationToken;
 /// The block or payment that an event is about. Queues hold this instead of the event, so a slow
 /// client cannot keep whole blocks in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::rpc) enum Origin {
+pub(in crate::rpc) enum Trigger {
     Block(Height),
     Payment(Txid),
 }
 
-impl Origin {
+impl Trigger {
     pub(in crate::rpc) fn of(event: &ViewEvent) -> Option<Self> {
         match event {
             ViewEvent::Block(block, _) => Some(Self::Block(block.block.header.height)),
@@ -40,7 +40,7 @@ impl Origin {
 }
 
 /// An event's notifications for one subject.
-type Routed = (Origin, Vec<Notification>);
+type Routed = (Trigger, Vec<Notification>);
 type Bodies = HashMap<Txid, Arc<Transaction>>;
 /// The type of [`View::pool`].
 type Pool = DashMap<Txid, PoolEntry>;
@@ -187,14 +187,14 @@ impl Table {
 
     fn route(&mut self, event: &ViewEvent) {
         let body = self.follow(event);
-        let Some(origin) = Origin::of(event).filter(|_| !self.queues.is_empty()) else { return };
+        let Some(trigger) = Trigger::of(event).filter(|_| !self.queues.is_empty()) else { return };
         let mut deliveries = BTreeMap::new();
-        if matches!(origin, Origin::Block(_)) {
-            let height_alone = Arc::new((origin, Vec::new()));
+        if matches!(trigger, Trigger::Block(_)) {
+            let height_alone = Arc::new((trigger, Vec::new()));
             deliveries.extend(self.queues.keys().map(|id| (*id, Arc::clone(&height_alone))));
         }
         for (subject, notifications) in self.notifications(event, body.as_deref()) {
-            let routed = Arc::new((origin, notifications));
+            let routed = Arc::new((trigger, notifications));
             deliveries.extend(self.ids(subject).map(|id| (id, Arc::clone(&routed))));
         }
         for (id, routed) in deliveries {
@@ -290,7 +290,7 @@ mod tests {
             outcome: Outcome::new(Status::Prepared),
             text: Arc::default(),
         });
-        assert_eq!(inbox.queue.try_recv().unwrap().0, Origin::Payment(txid));
+        assert_eq!(inbox.queue.try_recv().unwrap().0, Trigger::Payment(txid));
     }
 
     #[test]
@@ -319,7 +319,7 @@ mod tests {
         for txid in txids {
             prepare(Txid([3; 32]));
             prepare(txid);
-            assert_eq!(inbox.queue.try_recv().unwrap().0, Origin::Payment(txid));
+            assert_eq!(inbox.queue.try_recv().unwrap().0, Trigger::Payment(txid));
         }
     }
 }

@@ -9,9 +9,10 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
 use crate::status::health::Margin;
 use crate::status::quorum::{Heard, launch};
-use crate::status::signing::Outlook;
+use crate::status::signing::{self, Outlook};
 use crate::status::sync_state::{SyncState, losing_ground, lost_blocks, trend};
 use crate::status::validators::{Membership, ValidatorStatuses};
+use crate::status::{health, key_elsewhere, upgrade};
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -173,9 +174,9 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
     let index = key.and_then(|key| state.validators.index_of(&key));
     let member = index.and_then(|index| state.validators.at(index));
     let last = if member.is_some() && state.height.0 > 0 { context.pinned().chain.block(state.height)? } else { None };
-    let outlook = view.outlook();
+    let outlook = Outlook::of(view);
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
-    let (signing, signing_reason) = view.signing();
+    let (signing, signing_reason) = signing::state(view);
     let (sentence, needs_bond) = status_sentence(context, &state, &all, outlook)?;
     let status = MasternodeStatus {
         validator: key,
@@ -230,32 +231,17 @@ fn status_sentence(
         (_, Some(launch)) => (format!("This node waits for the first block: {launch}."), false),
         _ => (facts.sentence(), facts.needs_bond(all)),
     };
-    let key_warning = crate::status::key_elsewhere::warning(&context.view);
-    for warning in crate::status::health::file_warnings(&context.view).chain(key_warning) {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
-    if let Some(warning) = crate::status::health::halt_warning(&context.view) {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
-    if let Some(warning) = trend(&context.view).and_then(losing_ground) {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
-    let ahead_ms = context.view.clock_ahead_ms.load(Ordering::Relaxed);
-    if let Some(problem) = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis()) {
-        status.push_str(&format!(" Its clock is {problem}."));
-    }
-    if let Some(warning) = context.view.upgrade.load().as_deref().and_then(crate::status::upgrade::warning) {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
-    if let Some(warning) = context.view.own_votes.missed_blocks.load().as_deref() {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
-    if let Some(warning) = context.view.own_votes.omissions.warning() {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
-    if let Some(warning) = crate::status::health::margin_warning(&context.view) {
-        status.push_str(&format!(" Warning: {warning}."));
-    }
+    let view = &context.view;
+    let warned = |warning: String| format!(" Warning: {warning}.");
+    let urgent = [key_elsewhere::warning(view), health::halt_warning(view), trend(view).and_then(losing_ground)];
+    status.extend(health::file_warnings(view).chain(urgent.into_iter().flatten()).map(warned));
+    let ahead_ms = view.clock_ahead_ms.load(Ordering::Relaxed);
+    let clock_problem = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis());
+    status.extend(clock_problem.map(|problem| format!(" Its clock is {problem}.")));
+    let rules = view.upgrade.load().as_deref().and_then(upgrade::warning);
+    let missed_blocks = view.own_votes.missed_blocks.load().as_deref().cloned();
+    let lesser = [rules, missed_blocks, view.own_votes.omissions.warning(), health::margin_warning(view)];
+    status.extend(lesser.into_iter().flatten().map(warned));
     Ok((status, needs_bond))
 }
 

@@ -8,7 +8,8 @@ use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSAC
 use crate::rpc::context::Context;
 use crate::rpc::method::Args;
 use crate::rpc::params::{FromParam, HexBytes, describe};
-use crate::view::{Outcome, SubmitError};
+use crate::sync::SyncState;
+use crate::view::{Outcome, SubmitError, View};
 use futures::future::join_all;
 use serde_json::Value;
 use std::collections::HashSet;
@@ -128,6 +129,20 @@ impl From<RpcError> for NotSent {
     }
 }
 
+/// Fails if the node takes no transactions, because it holds (N-24) or cannot write.
+fn check_admitting(view: &View) -> Result<(), RpcError> {
+    match SyncState::of(view) {
+        holding @ SyncState::Holding(_) => {
+            Err(RpcError::new(code::IN_WARMUP, format!("this node is {holding}"), "holding", "use another node"))
+        }
+        stuck if view.storage_stall().is_some() => {
+            let hint = "try again later, or use another node";
+            Err(RpcError::new(code::IN_WARMUP, format!("this node is {stuck}"), "syncing", hint))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Counts a refusal as busy, and returns it.
 fn busy(context: &Context, txid: Txid) -> NotSent {
     context.view.work.busy_refusals.inc();
@@ -136,7 +151,7 @@ fn busy(context: &Context, txid: Txid) -> NotSent {
 
 async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, NotSent> {
     let txid = transaction.txid();
-    context.check_admitting()?;
+    check_admitting(&context.view)?;
     let (view, body) = (&context.view, &transaction.body);
     let fee_rate = view.state.load().rules.limits().fee_rate_milli(
         body.fee().unwrap_or_default(),
@@ -151,17 +166,17 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
     let check = |fee| terms.check(context, &transaction, fee).map_err(|error| error.with("txid", txid.to_string()));
     let submitted = if transaction.body.fee().is_some_and(|surplus| check(surplus).is_err()) {
         // A trial detects a resent payment, and finds the fee without burned money (L-12).
-        match context.submit(transaction.clone(), true).await {
+        match context.driver.submit(transaction.clone(), true).await {
             Ok(trial) => {
                 check(trial.fee)?;
-                context.submit(transaction, false).await
+                context.driver.submit(transaction, false).await
             }
             // It was accepted before, and may need to be gossiped again (P-7).
-            Err(SubmitError::Refused(Refusal::Known)) => context.submit(transaction, false).await,
+            Err(SubmitError::Refused(Refusal::Known)) => context.driver.submit(transaction, false).await,
             refused => refused,
         }
     } else {
-        context.submit(transaction, false).await
+        context.driver.submit(transaction, false).await
     };
     match submitted {
         // Clients resend to be safe, so this is not an error (as in Bitcoin).
@@ -237,9 +252,9 @@ pub(super) async fn test_mempool_accept(context: Arc<Context>, args: Args) -> Re
 
 async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<Amount>) -> Result<Verdict, RpcError> {
     let txid = transaction.txid();
-    context.check_admitting()?;
+    check_admitting(&context.view)?;
     let limit = fee_limit(context, &transaction, max_fee);
-    let (admitted, refusal) = match context.submit(transaction, true).await {
+    let (admitted, refusal) = match context.driver.submit(transaction, true).await {
         Ok(admitted) if admitted.fee > limit => {
             (None, Some((FEE_TOO_HIGH.to_owned(), fee_too_high(admitted.fee, limit).message)))
         }

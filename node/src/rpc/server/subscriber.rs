@@ -6,7 +6,7 @@ use super::sink::Sink;
 use crate::query::{RpcError, code, trace_ancestor, with_receipt};
 use crate::rpc::bounds::{PROMPT_SUBSCRIBERS_MAX, SUBSCRIBER_PAUSE_MS_MAX};
 use crate::rpc::context::Context;
-use crate::rpc::events::{BlockEvent, Filter, Inbox, Notification, Origin, Topic};
+use crate::rpc::events::{BlockEvent, Filter, Inbox, Notification, Topic, Trigger};
 use crate::rpc::method::Args;
 use crate::rpc::methods::define::{answer, cost};
 use crate::rpc::methods::subscriptions::filter;
@@ -67,10 +67,10 @@ impl Progress {
     }
 
     /// Returns whether an event is about an already reported block or one of its payments.
-    fn is_old(&self, origin: Origin, context: &Context) -> bool {
-        let outcome = match origin {
-            Origin::Block(height) => return height < self.replayed,
-            Origin::Payment(txid) => context.view.outcomes.get(&txid),
+    fn is_old(&self, trigger: Trigger, context: &Context) -> bool {
+        let outcome = match trigger {
+            Trigger::Block(height) => return height < self.replayed,
+            Trigger::Payment(txid) => context.view.outcomes.get(&txid),
         };
         outcome.is_some_and(|known| matches!(known.status, Status::Committed(height) if height < self.replayed))
     }
@@ -137,7 +137,7 @@ impl Subscriber {
                     Err(RecvError::Closed) => return Err(RpcError::stopping()),
                 },
                 Feed::Routed(inbox) => match inbox.next().await {
-                    Some((origin, messages)) if self.advance(origin).await? => self.send(messages).await?,
+                    Some((trigger, messages)) if self.advance(trigger).await? => self.send(messages).await?,
                     Some(_) => {}
                     None => self.bridge_gap(1).await?,
                 },
@@ -186,12 +186,12 @@ impl Subscriber {
     }
 
     /// Moves the subscription's position to an event. Returns `false` if it was already replayed.
-    async fn advance(&mut self, origin: Origin) -> Result<bool, RpcError> {
+    async fn advance(&mut self, trigger: Trigger) -> Result<bool, RpcError> {
         let Some(progress) = &mut self.progress else { return Ok(true) };
-        if progress.is_old(origin, &self.context) {
+        if progress.is_old(trigger, &self.context) {
             return Ok(false);
         }
-        if let Origin::Block(height) = origin {
+        if let Trigger::Block(height) = trigger {
             // The events of the block's payments are still to come.
             progress.next = height;
             if self.filter.owner().is_some() {
@@ -203,8 +203,8 @@ impl Subscriber {
 
     /// Selects and sends the notifications for an event that was not routed.
     async fn deliver(&mut self, event: &ViewEvent) -> Result<(), RpcError> {
-        let Some(origin) = Origin::of(event) else { return Ok(()) };
-        if !self.advance(origin).await? {
+        let Some(trigger) = Trigger::of(event) else { return Ok(()) };
+        if !self.advance(trigger).await? {
             return Ok(());
         }
         match self.filter.select_shared(event).filter(|_| self.replayed_final.is_empty()) {

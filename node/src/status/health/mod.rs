@@ -12,6 +12,7 @@ use crate::clock;
 use crate::network::Reach;
 use crate::status::liveness::Liveness;
 use crate::status::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
+use crate::status::signing;
 use crate::status::sync_state::{SyncState, losing_ground, trend};
 use crate::view::{GapCause, TipAge, View};
 use axum::http::StatusCode;
@@ -132,7 +133,7 @@ fn unreachable(view: &View) -> Vec<String> {
 fn signing(view: &View) -> Option<Check> {
     let key = view.validator?;
     let weight = view.state.load().validators.weight_of(&key);
-    let (word, reason) = view.signing();
+    let (word, reason) = signing::state(view);
     let (outcome, text) = match reason {
         Some(reason) => match unconnected(view).as_slice() {
             missing @ [_, ..] if word == "recovering" => {

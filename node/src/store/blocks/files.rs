@@ -271,7 +271,7 @@ impl BlockFiles {
         if self.read_table(|database| table::first_from(database, Height(0)))?.is_none_or(|first| first >= end) {
             return Ok(());
         }
-        // A write that meets a damaged page would disable the file.
+        // If a write met the damaged page, redb would refuse all further work, even reads of intact blocks.
         let damage = self.database.read().unwrap_or_else(PoisonError::into_inner).damage();
         damage.map_or_else(|| self.write_table(|database| table::remove_below(database, end)), Err)
     }

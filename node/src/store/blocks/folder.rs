@@ -1,6 +1,6 @@
 //! The place of the segment files: `blocks/`, or a simulated disk.
 
-use crate::bounds::SEGMENT_BLOCKS;
+use super::segment::SEGMENT_BLOCKS;
 use crate::store::directory::failed;
 use crate::store::{DirectoryLock, StoreError};
 use crate::wallet::{create_private_directory, directory_of, sync_directory};

@@ -1,6 +1,5 @@
 //! The format of a segment: an index, then the blocks of one range of heights (`STORE.md` D-26).
 
-use crate::bounds::{SEGMENT_BLOCKS, SEGMENT_GROWTH_BYTES};
 use crate::store::database::guard::unreadable;
 use crate::store::ledger::tables::ROW_BYTES_MAX;
 use redb::StorageBackend;
@@ -8,6 +7,10 @@ use std::io::{self, ErrorKind};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
+/// Number of heights in a segment of `blocks/`. It is part of the file format (D-26).
+pub(super) const SEGMENT_BLOCKS: u64 = 1_024;
+/// Step by which the last segment grows, in bytes.
+const SEGMENT_GROWTH_BYTES: u64 = 256 * 1024;
 /// Unit of all writes, in bytes. Writing a whole page never needs to read it.
 pub const PAGE_BYTES: usize = 4_096;
 const SLOT_BYTES: usize = 32;

@@ -2,8 +2,7 @@
 //! same at any age of the chain, and pruning deletes files (`STORE.md` D-26).
 
 use super::folder::{FOLDER, SegmentFolder, name_of};
-use super::segment::{self, Stored, Writer, number_of};
-use crate::bounds::SEGMENT_BLOCKS;
+use super::segment::{self, SEGMENT_BLOCKS, Stored, Writer, number_of};
 use crate::mutex::lock;
 use crate::store::StoreError;
 use crate::store::directory::failed;

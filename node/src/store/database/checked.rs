@@ -108,7 +108,8 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
         self.read_checked(offset, out).map_err(|error| {
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
                 self.damage.get_or_init(|| {
-                    // Blocks are logged with their height, and other failures end the node with their cause.
+                    // Only a failed read of the ledger has no other line in the log: `BlockStore` reports damaged
+                    // blocks, and a failed write stops the node.
                     if self.file == StoreFile::Ledger && is_reading() {
                         tracing::error!("{}", self.file.corrupt(error.to_string()));
                     }

@@ -1,7 +1,7 @@
 //! Creates, opens, shows, exports and imports vote history files (`SPEC.md` D-14, D-16, D-19).
 
 use super::history::{HistoryAt, HistoryHead};
-use super::{Exported, JournalHead, Origin, Owner, StoredJournal};
+use super::{Exported, JournalHead, Owner, Provenance, StoredJournal};
 use crate::store::database::Scratch;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
@@ -54,7 +54,7 @@ pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
         return Err(StoreError::HistoryExists { path: at.path.clone() });
     }
     begin(&mut history, at.key, None)?;
-    history.note_origin(Origin::Vouched)
+    history.note_provenance(Provenance::Vouched)
 }
 
 /// Returns a summary of a history, or `None` if there is no history.

@@ -6,7 +6,7 @@
 //! It is written between the history's sync and the release of the vote, but not synced: that would double the
 //! wait of each vote. So it is never ahead of the real history, and only a power failure can set it back.
 
-use super::{Origin, StoredJournal};
+use super::{Provenance, StoredJournal};
 use crate::store::StoreError;
 use crate::store::directory::failed;
 use redb::StorageBackend;
@@ -41,7 +41,7 @@ impl LastSigned {
         history: &StoredJournal,
     ) -> Result<Self, StoreError> {
         let path = dir.join(LAST_SIGNED_FILE);
-        let is_void = history.origin() == Some(Origin::Vouched);
+        let is_void = history.provenance() == Some(Provenance::Vouched);
         let open = || {
             let file = File::options().read(true).write(true).create(true).truncate(is_void).open(&path)?;
             if is_void {

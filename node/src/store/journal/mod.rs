@@ -64,14 +64,14 @@ pub(super) enum Owner {
 /// The command that last wrote a vote history, until a node has opened it (D-19). Such a history
 /// may be behind the blocks that it meets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum Provenance {
     /// `timed history import`.
     Imported,
     /// `timed history create`.
     Vouched,
 }
 
-impl Origin {
+impl Provenance {
     /// Returns its record, with a text in place of a hash. Height 0 has no prevotes, so no release
     /// acts on it.
     const fn record(self) -> Record {
@@ -84,7 +84,7 @@ impl Origin {
 
     fn of(item: &LogItem) -> Option<Self> {
         let LogItem::Record(record) = item else { return None };
-        [Self::Imported, Self::Vouched].into_iter().find(|origin| origin.record() == **record)
+        [Self::Imported, Self::Vouched].into_iter().find(|provenance| provenance.record() == **record)
     }
 }
 
@@ -197,30 +197,30 @@ impl StoredJournal {
     }
 
     /// Returns the command that last wrote this history, if no node has opened it since.
-    pub(super) fn origin(&self) -> Option<Origin> {
-        self.items.iter().find_map(Origin::of)
+    pub(super) fn provenance(&self) -> Option<Provenance> {
+        self.items.iter().find_map(Provenance::of)
     }
 
     /// Records the command that has written this history. An earlier one stays in effect.
-    pub(super) fn note_origin(&mut self, origin: Origin) -> Result<(), StoreError> {
-        let item = LogItem::Record(Box::new(origin.record()));
+    pub(super) fn note_provenance(&mut self, provenance: Provenance) -> Result<(), StoreError> {
+        let item = LogItem::Record(Box::new(provenance.record()));
         self.file.append(entry(self.filled_head()?, [&item]))?;
         self.items.push(item);
         Ok(())
     }
 
-    /// Removes the origin, so that a backup of a history in use does not pass for a moved one.
-    pub(super) fn forget_origin(&mut self) -> Result<(), StoreError> {
-        if self.origin().is_none() {
+    /// Removes the provenance, so that a backup of a history in use does not pass for a moved one.
+    pub(super) fn forget_provenance(&mut self) -> Result<(), StoreError> {
+        if self.provenance().is_none() {
             return Ok(());
         }
-        self.items.retain(|item| Origin::of(item).is_none());
+        self.items.retain(|item| Provenance::of(item).is_none());
         self.rewrite(self.filled_head()?.clone())
     }
 
     /// Moves the tip up to blocks that this journal did not write. All records stay (D-5).
     pub(super) fn continue_at(&mut self, tip: Height) -> Result<(), StoreError> {
-        self.items.retain(|item| matches!(item, LogItem::Record(_)) && Origin::of(item).is_none());
+        self.items.retain(|item| matches!(item, LogItem::Record(_)) && Provenance::of(item).is_none());
         self.rewrite(JournalHead { tip, ..self.filled_head()?.clone() })
     }
 
@@ -266,7 +266,7 @@ impl StoredJournal {
 
     /// Replaces the content with an exported journal.
     pub(super) fn import(&mut self, Exported { head, mut items, number }: Exported) -> Result<(), StoreError> {
-        items.push(LogItem::Record(Box::new(Origin::Imported.record())));
+        items.push(LogItem::Record(Box::new(Provenance::Imported.record())));
         self.file.replace_numbered(entry(&head, &items), number)?;
         (self.head, self.items) = (Some(head), items);
         Ok(())

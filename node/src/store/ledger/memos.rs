@@ -5,7 +5,6 @@
 
 use super::published::Published;
 use super::tables::{MEMOS, META_MEMOS, memo_key};
-use crate::bounds::{MEMO_BATCH_BLOCKS, MEMO_BATCH_ROWS};
 use crate::store::blocks::BlockStore;
 use crate::store::database::schema::META;
 use crate::store::{StoreError, StoreFile};
@@ -13,6 +12,11 @@ use redb::{ReadableTable, WriteTransaction};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::Block;
 use timecoin_protocol::validator::Height;
+
+/// Maximum number of stored blocks whose memos are indexed in one batch.
+const MEMO_BATCH_BLOCKS: usize = 4_096;
+/// Number of rows at which a batch of memos ends. Checkpoints wait while it is written.
+const MEMO_BATCH_ROWS: usize = 16_384;
 
 /// Returns a block's keys in order: one for each signer and payee of a transaction with a memo.
 pub fn keys_of(block: &Block) -> Vec<[u8; 32]> {

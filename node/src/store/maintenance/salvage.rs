@@ -2,7 +2,6 @@
 
 use super::Maintenance;
 use super::saved::save;
-use crate::bounds::SALVAGED_BYTES;
 use crate::store::blocks::folder::name_of;
 use crate::store::blocks::segment::{PAGE_BYTES, is_index_readable};
 use crate::store::blocks::{BlockFiles, table};
@@ -18,6 +17,9 @@ use std::io::{self, Write};
 use std::path::Path;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
+
+/// Size of the blocks that a repair or a backup copies in one batch, in bytes.
+pub(super) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
 
 impl Maintenance {
     /// Copies the intact blocks, to the segments if the directory has migrated. The old file is saved.

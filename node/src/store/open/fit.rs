@@ -1,7 +1,7 @@
 //! Fits a journal to blocks that are not of the same moment (`SPEC.md` D-16).
 
 use crate::store::blocks::Written;
-use crate::store::journal::{JournalHead, Origin, Owner, StoredJournal};
+use crate::store::journal::{JournalHead, Owner, Provenance, StoredJournal};
 use crate::store::{ChainReader, StoreError, StoreFile};
 use timecoin_protocol::engine::{Cause, has_unrecorded_precommit};
 use timecoin_protocol::keys::PublicKey;
@@ -15,7 +15,7 @@ pub(super) enum Fit {
     /// The vote history is complete, but its latest blocks are missing.
     Ahead,
     /// The vote history is behind blocks that came from elsewhere; see [`adopt`].
-    Moved(Origin),
+    Moved(Provenance),
 }
 
 /// Returns the relation of a journal to the blocks, and the last usable height. A journal that
@@ -29,18 +29,18 @@ pub(super) fn fit(
 ) -> Result<(Fit, Height), StoreError> {
     let head = journal.filled_head()?;
     let is_complete = head.history().is_some_and(|history| history.doubt.is_none());
-    let origin = journal.origin().or(are_from_others.then_some(Origin::Imported));
+    let provenance = journal.provenance().or(are_from_others.then_some(Provenance::Imported));
     let tip = last_durable(head.tip, written, checkpoint);
-    let fit = match (mismatch(head.tip, written, checkpoint), origin) {
+    let fit = match (mismatch(head.tip, written, checkpoint), provenance) {
         (None, _) => Fit::Aligned,
         (Some(Cause::NewerThanBlocks), _) if is_complete => Fit::Ahead,
-        (Some(Cause::OlderThanBlocks), Some(origin)) if is_complete => return Ok((Fit::Moved(origin), tip)),
+        (Some(Cause::OlderThanBlocks), Some(provenance)) if is_complete => return Ok((Fit::Moved(provenance), tip)),
         (Some(cause), _) => {
             journal.reset(tip, cause)?;
             Fit::Aligned
         }
     };
-    journal.forget_origin()?;
+    journal.forget_provenance()?;
     Ok((fit, tip))
 }
 
@@ -48,9 +48,13 @@ pub(super) fn fit(
 /// the history is stale, it is reset instead, which disables signing.
 ///
 /// The ledger behind `chain` must hold all stored blocks.
-pub(super) fn adopt(journal: &mut StoredJournal, chain: &ChainReader, origin: Origin) -> Result<(), StoreError> {
-    let stale_at = match (origin, journal.filled_head()?) {
-        (Origin::Imported, JournalHead { owner: Owner::Validator(history), tip }) => {
+pub(super) fn adopt(
+    journal: &mut StoredJournal,
+    chain: &ChainReader,
+    provenance: Provenance,
+) -> Result<(), StoreError> {
+    let stale_at = match (provenance, journal.filled_head()?) {
+        (Provenance::Imported, JournalHead { owner: Owner::Validator(history), tip }) => {
             match unrecorded_precommit(journal, chain, &history.key, tip.next()) {
                 // Only a running node repairs a damaged block (D-27), so the start must go on without the proof.
                 Err(error) if error.damaged() == Some(StoreFile::Blocks) => {

@@ -16,7 +16,7 @@ use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
 use super::journal::history_disk::HistoryDisk;
 use super::journal::last_signed::LastSigned;
-use super::journal::{JournalFile, Origin, Owner, StoredJournal, history_files, replay};
+use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
 use super::ledger::base::Base;
 use super::ledger::published::{CheckpointThread, Checkpoints, Published};
 use super::ledger::rebuild::rebuild;
@@ -184,7 +184,7 @@ impl Store {
     /// # Errors
     /// Storage failed, or holds no history.
     pub fn import_history_on(disk: impl StorageBackend) -> Result<(), StoreError> {
-        StoredJournal::read(StoreFile::History, disk)?.note_origin(Origin::Imported)
+        StoredJournal::read(StoreFile::History, disk)?.note_provenance(Provenance::Imported)
     }
 }
 
@@ -293,8 +293,8 @@ impl Files {
             last_commit = blocks.block(tip)?.map(|block| block.commit.clone());
         }
         let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone())?);
-        if let Fit::Moved(origin) = fit {
-            fit::adopt(&mut journal, &reader, origin)?;
+        if let Fit::Moved(provenance) = fit {
+            fit::adopt(&mut journal, &reader, provenance)?;
         }
         signer::record(blocks.files(), journal.filled_head()?, lowest_fitting_tip)?;
         let mut past = past_of(journal.filled_head()?.history());

@@ -149,6 +149,15 @@ fn a_damaged_file_is_named_with_advice() {
     }
 }
 
+fn add_checkpointed_block(dir: &std::path::Path, chain: &mut Chain) {
+    let mut opened = Store::open(dir, &chain.genesis).unwrap();
+    let grown = chain.grow(1, 1);
+    opened.ledger.push(&grown.delta);
+    opened.journal.append(&[Record::Block(grown.block)]).unwrap();
+    opened.ledger.publish().unwrap();
+    opened.ledger.checkpoint().unwrap();
+}
+
 /// A follower discards an outdated journal and continues from its blocks (D-8, D-16).
 #[test]
 fn an_old_journal_of_a_follower_begins_anew_with_the_blocks() {
@@ -158,13 +167,7 @@ fn an_old_journal_of_a_follower_begins_anew_with_the_blocks() {
     let journal = dir.path().join("journal.log");
     let old = std::fs::read(&journal).unwrap();
 
-    let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
-    let grown = chain.grow(1, 1);
-    opened.ledger.push(&grown.delta);
-    opened.journal.append(&[Record::Block(grown.block)]).unwrap();
-    opened.ledger.publish().unwrap();
-    opened.ledger.checkpoint().unwrap();
-    drop(opened);
+    add_checkpointed_block(dir.path(), &mut chain);
 
     std::fs::write(&journal, old).unwrap();
     let opened = Store::open(dir.path(), &chain.genesis).unwrap();
@@ -176,13 +179,7 @@ fn an_old_journal_of_a_follower_begins_anew_with_the_blocks() {
 fn a_ledger_ahead_of_the_blocks_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let mut chain = Chain::new();
-    let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
-    let grown = chain.grow(1, 1);
-    opened.ledger.push(&grown.delta);
-    opened.journal.append(&[Record::Block(grown.block)]).unwrap();
-    opened.ledger.publish().unwrap();
-    opened.ledger.checkpoint().unwrap();
-    drop(opened);
+    add_checkpointed_block(dir.path(), &mut chain);
     std::fs::remove_file(dir.path().join("blocks.redb")).unwrap();
     let error = Store::open(dir.path(), &chain.genesis).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt { file: StoreFile::Blocks, .. }), "{error}");

@@ -27,7 +27,7 @@ impl Kinds {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a proposal and returns the kind of its block.
+    /// Records a proposal, and returns its kind: a hash of its block without the seals and the parent's commit.
     pub(super) fn note(&self, proposal: &Proposal) -> BlockHash {
         let block = &proposal.block;
         let header = &block.header;

@@ -1,82 +1,17 @@
 //! Builds a genesis file from declarations. The result does not depend on their order.
 
-use super::declaration::{Declaration, DeclarationError, Founder};
+use super::declaration::{Declaration, Founder};
 use super::start::Start;
+use crate::cli::failure::launch::{DeclarationError, Problem, Problems};
 use crate::config::GenesisFile;
-use crate::relaunch::RelaunchError;
 use libp2p::multiaddr::Protocol;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use timecoin_client::text::read_text;
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::genesis::{Genesis, GenesisError, Params};
+use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::transaction::{Lock, Output};
-
-/// A problem that prevents building a network from declarations.
-#[derive(Debug, thiserror::Error)]
-pub enum Problem {
-    /// A file cannot be read.
-    #[error("cannot read {}: {source}", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The OS error.
-        source: std::io::Error,
-    },
-    /// A declaration is invalid.
-    #[error("{}: {why}", path.display())]
-    Declaration {
-        /// Its file.
-        path: PathBuf,
-        /// Its defect.
-        why: DeclarationError,
-    },
-    /// Two declarations are for different networks.
-    #[error("{} is for network {found}, {} for {expected}", path.display(), first.display())]
-    OtherNetwork {
-        /// File of one declaration.
-        path: PathBuf,
-        /// Its network.
-        found: String,
-        /// File of another declaration.
-        first: PathBuf,
-        /// The network of `first`.
-        expected: String,
-    },
-    /// Two declarations share a value that must be unique.
-    #[error("{} and {} have the same {what}; keep one of them", first.display(), path.display())]
-    Duplicate {
-        /// "validator key", "peer id" or "node address".
-        what: &'static str,
-        /// File of one declaration.
-        first: PathBuf,
-        /// File of the other declaration.
-        path: PathBuf,
-    },
-    /// An address to fund is invalid.
-    #[error("--fund: {0}")]
-    Fund(AddressError),
-    /// The declarations are valid, but the resulting genesis is not.
-    #[error("{0}")]
-    Genesis(#[from] GenesisError),
-    /// The start time is earlier than a declaration.
-    #[error("--start {start} is in the past: the latest declaration was made at {declared}")]
-    Past {
-        /// The requested time.
-        start: String,
-        /// Time of the latest declaration.
-        declared: String,
-    },
-    /// A step of a relaunch was refused.
-    #[error("{0}")]
-    Relaunch(RelaunchError),
-}
-
-/// All problems that prevent building a network from declarations.
-#[derive(Debug, thiserror::Error)]
-#[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
-pub struct Problems(pub Vec<Problem>);
 
 /// The network settings that do not come from declarations.
 #[derive(Clone, Debug)]

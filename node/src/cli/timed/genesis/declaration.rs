@@ -1,42 +1,18 @@
 //! A validator's declaration that it takes part in the launch of a network: a small signed file.
 
-use crate::config::{Fault, peer_address};
+use crate::cli::failure::launch::DeclarationError;
+use crate::config::peer_address;
 use crate::network::is_loopback;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use serde::{Deserialize, Serialize};
-use timecoin_protocol::address::{AddressError, NetworkKind, Owner, parse_any_address};
+use timecoin_protocol::address::{NetworkKind, Owner, parse_any_address};
 use timecoin_protocol::codec::Encode;
 use timecoin_protocol::hash::{Domain, hash_of};
 use timecoin_protocol::keys::{PublicKey, SecretKey, Signature, SignatureCheck, verify};
 
 /// Maximum time by which a declaration may be dated ahead of this machine's clock, in milliseconds.
 const AHEAD_MS_MAX: u64 = 60_000;
-
-/// An error in a declaration.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DeclarationError {
-    /// Invalid TOML, or unexpected keys.
-    #[error("not a declaration of `timed genesis join`: {0}")]
-    Malformed(String),
-    /// Changed after it was signed, or not signed with the key that it names.
-    #[error(
-        "the signature does not match: the file was changed after `timed genesis join` wrote it; ask for a new copy"
-    )]
-    Signature,
-    /// Invalid payout address.
-    #[error("payout: {0}")]
-    Payout(#[from] AddressError),
-    /// Invalid node address.
-    #[error("node: {0}")]
-    Node(#[from] Fault),
-    /// The node address is local, so other machines cannot use it.
-    #[error("node: {0} is reachable only from its own machine; declare its public IP address or host name")]
-    Local(Multiaddr),
-    /// Dated in the future, which would delay the start of the network.
-    #[error("it is dated {0} s ahead of this machine's clock; check the clocks of both machines")]
-    Future(u64),
-}
 
 /// A declaration in its file format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,16 +4,14 @@ mod assembly;
 mod declaration;
 mod start;
 
-pub use assembly::Problems;
-pub(super) use assembly::{Problem, disagreements, read};
-pub use declaration::DeclarationError;
+pub(super) use assembly::{disagreements, read};
 pub(super) use declaration::Founder;
 pub(super) use start::{Start, capacity_text, payments_per_second};
 
 use super::flags::FileFlags;
-use crate::cli::devnet::now_ms;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
+use crate::clock::date;
 use crate::config::{Description, GenesisFile, faucet_url};
 use crate::exit::Exit;
 use crate::node::keypair;
@@ -156,7 +154,7 @@ impl JoinArgs {
         let host = host_part(&self.host)?;
         let port = tcp_port(&[crate::config::implied_ipv6(&config), config.listen].concat(), &host)?;
         let node = Multiaddr::empty().with(host).with(Protocol::Tcp(port)).with(Protocol::P2p(peer_id));
-        let now_ms = now_ms();
+        let now_ms = date().millis();
         let declaration = Declaration::sign(&validator, &self.network, &self.payout, &node, now_ms);
         // Run the check of `build` now, while the operator can still correct a mistake.
         let founder = declaration.check(now_ms).map_err(Misuse::Declaration)?;
@@ -258,7 +256,7 @@ impl BuildArgs {
                 epoch_blocks: self.epoch_blocks,
             },
         };
-        let file = assemble(read(&declarations, now_ms())?, &terms)?;
+        let file = assemble(read(&declarations, date().millis())?, &terms)?;
         if self.faucet.is_some() && file.genesis.network == NetworkKind::Mainnet {
             return Err(Misuse::Other("a mainnet has no faucet; omit --faucet").into());
         }

@@ -1,10 +1,9 @@
 //! The start time of a new network, and its capacity.
 
-use super::assembly::Problem;
 use super::declaration::Founder;
-use crate::cli::devnet::now_ms;
+use crate::cli::failure::launch::Problem;
 use crate::cli::output::Output;
-use crate::clock::{date_text, span_text};
+use crate::clock::{date, date_text, span_text};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
@@ -44,7 +43,7 @@ impl Start {
     pub fn warn_if_odd(self, output: Output) {
         let Some(start_ms) = self.start_ms else { return };
         let start = date_text(start_ms);
-        match start_ms.checked_sub(now_ms()) {
+        match start_ms.checked_sub(date().millis()) {
             None => output.note(&format!("--start {start} is in the past, so nodes will not wait")),
             Some(wait_ms) if wait_ms > USUAL_WAIT_MS_MAX => {
                 output.note(&format!("--start {start} is {} from now; check the date", span_text(wait_ms)));

@@ -1,4 +1,5 @@
 use super::*;
+use crate::cli::failure::launch::DeclarationError;
 use std::collections::BTreeSet;
 use timecoin_protocol::keys::SecretKey;
 

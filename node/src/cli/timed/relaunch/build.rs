@@ -2,12 +2,14 @@
 
 use super::{check_vacant, failed, publish, refused};
 use crate::bounds::DESCRIPTION_BYTES_MAX;
-use crate::cli::devnet::{genesis_file, now_ms};
+use crate::cli::devnet::genesis_file;
 use crate::cli::failure::Failure;
+use crate::cli::failure::launch::{Problem, Problems};
 use crate::cli::output::{BOLD, Output, styled, table};
 use crate::cli::timed::genesis::{
-    Founder, Problem, Problems, Start, capacity_text, disagreements, fund, payments_per_second, read, short,
+    Founder, Start, capacity_text, disagreements, fund, payments_per_second, read, short,
 };
+use crate::clock::date;
 use crate::config::GenesisFile;
 use crate::exit::Exit;
 use crate::relaunch::{Bond, Carried, MAGIC, Outcome, RelaunchError, Survivors};
@@ -97,7 +99,7 @@ impl BuildArgs {
         if !outcome.coverage.is_enough && !self.accept_loss {
             return Err(refused(RelaunchError::TooLittleWeight(outcome.coverage.percent())));
         }
-        let mut founders = read(&inputs.declarations, now_ms())?;
+        let mut founders = read(&inputs.declarations, date().millis())?;
         founders.sort_by_key(|(_, founder)| founder.validator);
         let problems = disagreements(&founders);
         if !problems.is_empty() {

@@ -4,8 +4,8 @@ mod build;
 mod export;
 mod switch;
 
-use super::genesis::{Problem, Problems};
 use crate::cli::failure::Failure;
+use crate::cli::failure::launch::{Problem, Problems};
 use crate::cli::output::Output;
 use crate::config::NodeConfig;
 use crate::exit::Exit;

@@ -1,8 +1,8 @@
 //! Tests of framing and of timeouts (N-14).
 
 use super::*;
-use crate::bounds::ARRIVING_ANSWERS_BYTES_MAX;
 use crate::network::Transfers;
+use crate::network::requests::transfers::ARRIVING_ANSWERS_BYTES_MAX;
 use futures::io::Cursor;
 use libp2p::PeerId;
 use request_response::Codec;

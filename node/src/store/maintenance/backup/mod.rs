@@ -6,8 +6,9 @@
 mod source;
 
 use super::Maintenance;
+use super::salvage::SALVAGED_BYTES;
 use super::verify::{Progress, REPORT_BLOCKS};
-use crate::bounds::{DISK_FREE_BYTES_MIN, SALVAGED_BYTES};
+use crate::bounds::DISK_FREE_BYTES_MIN;
 use crate::platform::{free_bytes, is_same_disk};
 use crate::store::blocks::BlockFiles;
 use crate::store::blocks::segment::Stored;

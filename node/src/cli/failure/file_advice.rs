@@ -1,8 +1,8 @@
 //! Advice for files that cannot be used: another owner, a dangling link, a read-only mount.
 
-use super::failure::Failure;
-use super::program::quoted;
-use super::remedy::is_validator_key;
+use super::Failure;
+use crate::cli::program::quoted;
+use crate::cli::remedy::is_validator_key;
 use crate::config::ConfigError;
 use crate::node::StartError;
 use crate::platform::{Ownership, ownership};
@@ -61,7 +61,7 @@ fn missing_validator_key(path: &Path) -> String {
 }
 
 /// Returns a remark if `path` is a link, which may have been taken for a copy.
-pub(super) fn link_note(path: &Path) -> Option<String> {
+pub(in crate::cli) fn link_note(path: &Path) -> Option<String> {
     Some(format!("{} is a link to {}, not a copy", path.display(), path.read_link().ok()?.display()))
 }
 

@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_the_numeric_fields() {
-        let manual = include_str!("../../../docs/OPERATIONS.md");
+        let manual = include_str!("../../docs/OPERATIONS.md");
         for name in NUMBERS.iter().chain(&UNITS) {
             assert!(manual.contains(&format!("`{name}`")), "{name}");
         }

@@ -1,7 +1,9 @@
 //! Time: a monotonic [`Clock`] for timeouts, the system's [`date`] for blocks and announcements,
 //! and the comparison of that date with those of the validators.
 
-pub use crate::compat::clock::ClockOffset;
+mod block_offset;
+
+pub use block_offset::ClockOffset;
 
 use crate::bounds::CLOCK_OFFSET_MS_MAX;
 use std::collections::HashMap;

@@ -73,7 +73,8 @@ fn log_panics() {
             let trace = trace.as_ref().map(ToString::to_string);
             return console::last_words(json_log::line(Level::ERROR, &text, &[("backtrace", trace)]));
         }
-        tracing::error!(backtrace = trace.map(tracing::field::display), "{text}");
+        let backtrace = trace.map(tracing::field::display);
+        tracing::error!(target: "timecoin_node::cli::timed::logging", backtrace, "{text}"); // the released target
         if tokio::task::try_id().is_none() {
             DEAD_THREAD.report(text);
         }

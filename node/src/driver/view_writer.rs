@@ -5,7 +5,7 @@ use super::consensus::Consensus;
 use super::missed_blocks::MissedBlocks;
 use super::settled::{Report, Settled};
 use super::summary::Summary;
-use crate::bounds::{EVENT_BATCH_MAX, OUTCOMES_MAX};
+use crate::bounds::OUTCOMES_MAX;
 use crate::status::quorum::is_own_quorum;
 use crate::status::signing::Outlook;
 use crate::sync::{Lag, PeerHeights};
@@ -23,9 +23,14 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::ValidatorSet;
 
+/// Maximum number of events that are sent to subscribers in a row.
+const EVENT_BATCH_MAX: usize = 1_024;
+/// The released target of this module's log lines.
+const LOG_TARGET: &str = "timecoin_node::driver::readers";
+
 /// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
-pub struct Readers {
+pub struct ViewWriter {
     view: Arc<View>,
     /// The published chain state.
     state: Arc<ChainState>,
@@ -46,7 +51,7 @@ pub struct Readers {
     pub(super) missed_blocks: MissedBlocks,
 }
 
-impl Readers {
+impl ViewWriter {
     /// Creates the writer of `view`.
     #[must_use]
     pub fn new(view: Arc<View>) -> Self {
@@ -87,7 +92,7 @@ impl Readers {
         let Summary { state, peer_heights, gauges, .. } = summary;
         let moved = self.state.hash != state.hash;
         if self.state.rules != state.rules {
-            tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
+            tracing::info!(target: LOG_TARGET, rule_set = %state.rules, height = %state.height, "the network changed its rules");
         }
         let before = moved.then(|| std::mem::replace(&mut self.state, Arc::clone(state)));
         if moved {
@@ -190,6 +195,7 @@ impl Readers {
                 self.note_signers(&block, &delta.state);
                 self.settled.next_block(delta.txids.len()).into_iter().for_each(|report| self.status(report));
                 tracing::debug!(
+                    target: LOG_TARGET,
                     height = delta.state.height.0,
                     hash = %delta.state.hash,
                     transactions = delta.txids.len(),
@@ -201,28 +207,28 @@ impl Readers {
             Event::Evidence(evidence) => {
                 let (validator, kind) = (evidence.offender(), evidence.kind());
                 let epoch = evidence.epoch();
-                tracing::warn!(%validator, %kind, %epoch, "a validator signed messages that contradict each other");
+                tracing::warn!(target: LOG_TARGET, %validator, %kind, %epoch, "a validator signed messages that contradict each other");
                 self.view.accused.insert(validator, kind);
             }
-            Event::Epoch { epoch, start } => tracing::info!(%epoch, %start, "epoch began"),
+            Event::Epoch { epoch, start } => tracing::info!(target: LOG_TARGET, %epoch, %start, "epoch began"),
             Event::FinalityLost { txid, epoch } => {
-                tracing::error!(%txid, %epoch, "a final transaction is in no block: a third of the weight is faulty");
+                tracing::error!(target: LOG_TARGET, %txid, %epoch, "a final transaction is in no block: a third of the weight is faulty");
                 self.queue(ViewEvent::FinalityLost);
             }
             Event::Signing(signing) => self.signing(&signing),
             Event::Fork(_) => {} // the driver has stopped
-            Event::Round { height, round } => tracing::debug!(%height, %round, "round"),
+            Event::Round { height, round } => tracing::debug!(target: LOG_TARGET, %height, %round, "round"),
         }
     }
 
     /// Reports a change of the signing state to the operator.
     fn signing(&self, signing: &Signing) {
-        match (Outlook { signing: *signing, ..self.view.outlook() }.reason(), signing) {
+        match (Outlook { signing: *signing, ..Outlook::of(&self.view) }.reason(), signing) {
             (Some(reason), Signing::Disabled(_)) => {
-                tracing::warn!(reason, "signing disabled")
+                tracing::warn!(target: LOG_TARGET, reason, "signing disabled")
             }
-            (Some(reason), _) => tracing::info!(reason, "signing not enabled yet"),
-            (None, _) => tracing::info!("signing enabled"),
+            (Some(reason), _) => tracing::info!(target: LOG_TARGET, reason, "signing not enabled yet"),
+            (None, _) => tracing::info!(target: LOG_TARGET, "signing enabled"),
         }
     }
 
@@ -357,16 +363,16 @@ mod tests {
         let opened = Store::open(dir.path(), &genesis).unwrap();
         let calls = tokio::sync::mpsc::channel(1).0;
         let view = View::new(genesis, None, libp2p::PeerId::random(), opened.state, opened.reader, Time(0), calls);
-        let mut readers = Readers::new(Arc::new(view));
+        let mut writer = ViewWriter::new(Arc::new(view));
         let [evicted, other] = [1, 2].map(|byte| Txid([byte; 32]));
-        readers.tell(Event::Status { txid: evicted, status: Status::Rejected(RejectReason::Evicted), at: Time(0) });
-        readers.settled.next_block(1_000);
+        writer.tell(Event::Status { txid: evicted, status: Status::Rejected(RejectReason::Evicted), at: Time(0) });
+        writer.settled.next_block(1_000);
         for txid in [other, evicted] {
             for status in [Status::Final(Path::Block(Fallback::Unseen)), Status::Committed(Height(1))] {
-                readers.tell_soon(Time(0), Event::Status { txid, status, at: Time(0) });
+                writer.tell_soon(Time(0), Event::Status { txid, status, at: Time(0) });
             }
         }
-        let status = |txid| readers.view.outcomes.get(&txid).map(|outcome| outcome.status.clone());
+        let status = |txid| writer.view.outcomes.get(&txid).map(|outcome| outcome.status.clone());
         assert_eq!([evicted, other].map(status), [Some(Status::Committed(Height(1))), None]);
     }
 }

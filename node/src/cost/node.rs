@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::meter::{Meter, Stage};
-use crate::bounds::{CALLS_MAX, EXECUTOR_TRANSACTIONS_MIN};
+use crate::bounds::CALLS_MAX;
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
 use crate::driver::consensus::Consensus;
@@ -12,7 +12,7 @@ use crate::driver::inbox::Inbox;
 use crate::driver::intake::Intake;
 use crate::driver::publisher::{Note, Publisher};
 use crate::driver::stages::{Execution, PENDING_TURNS_MAX, PendingTurns, Writer};
-use crate::driver::{self, Outbox, Readers, Rebroadcast, RecoveryQuota};
+use crate::driver::{self, EXECUTOR_TRANSACTIONS_MIN, Outbox, Rebroadcast, RecoveryQuota, ViewWriter};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, GossipId, InboundId, Load, OutboundId};
 use crate::rpc::{self, Calls, Pages, RpcOptions};
@@ -150,7 +150,7 @@ impl<'a> Node<'a> {
             commands: parts.intake.commands.clone(),
             peers: Arc::clone(peers),
             directory: Arc::clone(directory),
-            readers: Readers::new(Arc::clone(view)),
+            readers: ViewWriter::new(Arc::clone(view)),
             view: Arc::clone(view),
             votes: Arc::clone(&parts.verifier.votes),
             callers: Callers::default(),

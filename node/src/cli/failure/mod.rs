@@ -1,13 +1,16 @@
 //! Command errors. Each has an exit code, and a one-line message that says what went wrong and what
 //! to do.
 
-use super::timed::{DeclarationError, Problems};
+pub(super) mod file_advice;
+pub(super) mod launch;
+
 use crate::config::ConfigError;
 use crate::exit::Exit;
 use crate::failure::Reason;
 use crate::node::{NodeError, StartError};
 use crate::store::{SnapshotError, StoreError};
 use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError};
+use launch::{DeclarationError, Problems};
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use timecoin_client::{Error as ClientError, RpcFailure};
@@ -298,7 +301,7 @@ impl Failure {
             Self::Unreachable { url, .. } if url != NETWORK => {
                 Some("is the node running, and are its metrics on?".to_owned())
             }
-            _ => super::file_advice::advice(self),
+            _ => file_advice::advice(self),
         }
     }
 }
