@@ -92,14 +92,15 @@ impl Publisher {
     fn await_files(&self) -> Result<(), TurnError> {
         let chain = &self.handler.view.chain;
         while let Some((files, dir)) = chain.files().filter(|files| files.is_paused()).zip(chain.dir()) {
-            if self.queue.is_closed() {
+            std::thread::sleep(PAUSE_CHECK_INTERVAL);
+            files.check();
+            if files.is_paused() && self.queue.is_closed() {
                 let source = std::io::Error::other(
-                    "some are not in their place. Those that were deleted and not saved are lost now (RECOVERY.md)",
+                    "it was stopped while it had paused for them. If you have run the remedy above, just start it. \
+                     Otherwise move back what was moved; what was deleted is lost now",
                 );
                 return Err(StoreError::Io { what: "write to the files of", path: dir.to_owned(), source }.into());
             }
-            std::thread::sleep(PAUSE_CHECK_INTERVAL);
-            files.check();
         }
         Ok(())
     }

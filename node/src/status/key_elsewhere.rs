@@ -16,8 +16,8 @@ pub(crate) fn warning(view: &View) -> Option<String> {
     let addresses: Vec<String> = other.addresses.iter().map(ToString::to_string).filter(is_plain).collect();
     let addresses = if addresses.is_empty() { "no address".to_owned() } else { addresses.join(", ") };
     Some(format!(
-        "another node runs with this validator's key: {} announced itself {} ago, with {addresses}. If it is yours, \
-         stop it now, since two nodes with one key get the bond slashed. If not, follow \"A leaked validator key\" in KEYS.md",
+        "another node runs with this validator's key: {} announced itself {} ago, with {addresses}. If both are \
+         yours, stop the copy now, or the bond may be slashed. Otherwise follow \"A leaked validator key\" in KEYS.md",
         other.peer,
         span_text(arrival.elapsed().as_secs().saturating_mul(1_000))
     ))

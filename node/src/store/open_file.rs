@@ -96,6 +96,15 @@ impl OpenFile {
         &self.path
     }
 
+    /// Returns the present path of the file, if it has one.
+    pub(super) fn name_after(&self, displacement: &Displacement) -> Option<PathBuf> {
+        match displacement {
+            Displacement::Moved { from, to } => Some(to.iter().chain(self.target.strip_prefix(from).ok()?).collect()),
+            Displacement::LinkChanged { .. } => Some(self.target.clone()),
+            Displacement::Deleted { .. } => None,
+        }
+    }
+
     /// Continues with another file, which was created as `name`. Returns the former one.
     pub(super) fn replace(&mut self, file: File, name: PathBuf) -> File {
         self.id = file.metadata().ok().as_ref().and_then(file_id);

@@ -160,7 +160,10 @@ impl ChainReader {
 
     /// Lists a damaged block for each segment that was lost since `listing` was last used.
     pub(crate) fn check_segments(&self, listing: &mut SegmentListing) {
-        self.dir().into_iter().flat_map(|dir| listing.changes(dir)).for_each(|number| self.blocks.check_end(number));
+        let former_tip = std::mem::replace(&mut listing.tip, self.blocks.tip());
+        let changed = self.dir().into_iter().flat_map(|dir| listing.changes(dir));
+        let ends = changed.filter_map(|number| self.blocks.end_of(number));
+        ends.chain([former_tip]).for_each(|height| self.blocks.check(height));
     }
 
     /// Reads all blocks of a segment, and lists the damaged ones.

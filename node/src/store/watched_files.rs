@@ -6,6 +6,7 @@
 //!
 //! So the node *pauses*. It keeps the files open and unchanged, and prints the command that saves them.
 
+use super::database::LiveFile;
 use super::journal::history_disk::HistoryDisk;
 use super::open_file::{Displacement, OpenFile};
 use super::{StoreFile, segment_files};
@@ -32,8 +33,39 @@ pub(crate) struct WatchedFiles {
 
 #[derive(Debug)]
 struct Data {
-    databases: Vec<OpenFile>,
+    databases: Vec<Database>,
     segments: BTreeMap<PathBuf, OpenFile>,
+}
+
+#[derive(Debug)]
+struct Database {
+    open: OpenFile,
+    content: LiveFile,
+    /// The highest commit that was seen in the file. `cp` of a backup keeps the inode, but sets this number back.
+    last_commit: Option<u64>,
+    was_overwritten: bool,
+}
+
+impl Database {
+    fn hold(file: StoreFile, dir: &Path) -> Option<Self> {
+        let content = LiveFile::open(file, dir).ok()?;
+        let last_commit = content.last_commit();
+        Some(Self { open: hold(&dir.join(file.name()))?, content, last_commit, was_overwritten: false })
+    }
+
+    /// Returns a warning once the file has been emptied, or overwritten with an older copy.
+    fn check_content(&mut self) -> Option<String> {
+        let found = self.content.last_commit().or(self.last_commit);
+        self.was_overwritten |= found < self.last_commit;
+        self.last_commit = found;
+        self.was_overwritten.then(|| {
+            format!(
+                "{} was overwritten or emptied, and its content cannot be saved. The node has paused. Stop it, run \
+                 `timed db repair`, and start it: blocks that no peer and no backup has are lost",
+                self.open.path().display()
+            )
+        })
+    }
 }
 
 fn hold(path: &Path) -> Option<OpenFile> {
@@ -51,7 +83,7 @@ impl WatchedFiles {
 
     /// Begins to watch the databases and the latest segments in `dir`.
     pub(crate) fn watch_data(&self, dir: &Path) {
-        let databases = [StoreFile::Blocks, StoreFile::Ledger].map(|file| hold(&dir.join(file.name())));
+        let databases = [StoreFile::Blocks, StoreFile::Ledger].map(|file| Database::hold(file, dir));
         let databases = databases.into_iter().flatten().collect();
         *lock(&self.data) = Some(Data { databases, segments: BTreeMap::new() });
         let segments = segment_files(dir).unwrap_or_default();
@@ -85,10 +117,12 @@ impl WatchedFiles {
 
     /// Looks for the databases and segments. Returns whether they are in place.
     pub(crate) fn check_data(&self) -> bool {
-        let Some(Data { databases, segments }) = &*lock(&self.data) else { return true };
-        let mut found: Vec<_> = databases.iter().chain(segments.values()).filter_map(OpenFile::displacement).collect();
+        let Some(Data { databases, segments }) = &mut *lock(&self.data) else { return true };
+        let overwritten = databases.iter_mut().find_map(Database::check_content);
+        let files = databases.iter().map(|database| &database.open).chain(segments.values());
+        let mut found: Vec<_> = files.filter_map(OpenFile::displacement).collect();
         found.dedup(); // the files of a directory that was moved
-        let warning = (!found.is_empty()).then(|| warning_of(&found));
+        let warning = (!found.is_empty()).then(|| warning_of(&found)).or(overwritten);
         if warning.as_ref() != self.data_warning.load().as_deref() {
             match &warning {
                 Some(warning) => tracing::error!("{warning}"),
@@ -96,7 +130,7 @@ impl WatchedFiles {
             }
             self.data_warning.store(warning.map(Arc::new));
         }
-        found.is_empty()
+        self.data_warning.load().is_none()
     }
 
     /// Returns whether the last check has found that the node must not write or sign. Never blocks.
@@ -118,9 +152,10 @@ fn warning_of(found: &[Displacement]) -> String {
     let is_deleted = found.iter().any(|one| matches!(one, Displacement::Deleted { .. }));
     let remedy = match commands {
         Some(commands) if is_deleted => format!(
-            "Do not stop it yet, since it holds the only current copy. If you have moved a directory, move it back \
-             first. Then run `{commands}` once, as the node's user, and restart the node. Older files of blocks/ \
-             cannot be saved in this way: blocks that no peer and no backup has are lost"
+            "It holds the only current copy, so before you stop it, run `{commands}` as the node's user. If you have \
+             moved a directory, bring its other files back with `cp -an`, which overwrites nothing. Then restart the \
+             node; this message stays until then. Older files of blocks/ are not open: blocks that no peer and no \
+             backup has are lost"
         ),
         Some(commands) => format!("Run `{commands}`, and it resumes"),
         None => "Move back what you have moved. If the node does not resume, restart it: blocks that no peer and no \

@@ -108,15 +108,17 @@ fn a_time_limit_covers_a_payment_to_a_hung_or_stopped_node() {
 #[test]
 fn a_node_without_processor_time_does_not_blame_its_disk() {
     let network = network();
-    let node = start(&network, &network.path("votes"), None);
+    // The sync spans the stop, and ends two seconds after it.
+    let node = start(&network, &network.path("votes"), Some("11000"));
     let descriptors = || std::fs::read_dir(format!("/proc/{}/fd", node.process.id())).unwrap().flatten();
     let is_probe = |file: std::path::PathBuf| file.starts_with(network.path("votes")) && !file.ends_with("history");
-    until("a probe", || descriptors().any(|descriptor| descriptor.path().read_link().is_ok_and(is_probe)));
+    let is_probing = || descriptors().any(|descriptor| descriptor.path().read_link().is_ok_and(is_probe));
+    until("a probe", is_probing);
     node.process.signal("-STOP");
+    std::fs::remove_file(network.path("hang")).unwrap();
     std::thread::sleep(Duration::from_secs(9));
     node.process.signal("-CONT");
-    assert!(!node.await_health("database").contains("hangs"));
-    std::fs::remove_file(network.path("hang")).unwrap();
+    until("the end of the probe", || !is_probing());
     node.await_blocks(2);
     assert!(!network.log("node-1").contains("hangs"));
 }

@@ -47,6 +47,7 @@ impl Operator {
         let mut shell = command("bash");
         shell.args(["-euc", script]).current_dir(self.network.path("")).env("PATH", installed_path());
         shell.env("TIMED_RPC__LISTEN", self.node.rpc().trim_start_matches("http://"));
+        shell.env("TIMED_METRICS__LISTEN", self.node.ready["metrics"].as_str().unwrap().split('/').nth(2).unwrap());
         run(shell.env("TIME_CLI_RPC", self.node.rpc()).env("TIME_CLI_COOKIE", "node-1/data/rpc.cookie"))
     }
 
@@ -77,7 +78,7 @@ impl Operator {
     }
 
     fn assert_status(&self, parts: &[&str]) {
-        let status = self.shell("timed validator status --config node-1/config.toml").ok().out;
+        let status = self.shell("timed validator status --config node-1/config.toml 2>&1").out;
         assert!(parts.iter().all(|part| status.contains(part)), "{status}");
     }
 
@@ -117,15 +118,18 @@ fn lose_data(validators: u8) {
             let what = if mishap == MOVE { "was moved to" } else { "no peer and no backup has are lost" };
             let told = operator.cause(&format!("F={path}; {mishap}"), &[&path, what, "has paused"]);
             assert!(!operator.node.is_ready());
-            if !name.is_empty() {
-                operator.assert_status(&["This node does not vote", &told]);
-            }
+            operator.assert_status(&[&told]);
             operator.follow(&told);
             if mishap == MOVE { operator.await_calm() } else { operator.restart() }
         }
     }
     operator.follow(&operator.cause("mv node-1 away", &["/node-1 was moved to"]));
     operator.await_calm();
+    // As `mv` to another disk. The node may write its history again before `rm` has ended.
+    operator.follow(&operator.cause("cp -a node-1 moved || true; rm -r node-1 || true", &["`cp -an`"]));
+    // Some versions of `cp -n` fail if they skip a file.
+    operator.shell("cp -an moved/. node-1/ || true").ok();
+    operator.restart();
 }
 
 #[test]
@@ -199,4 +203,27 @@ fn a_validator_misses_the_files_of_its_next_start_and_writes_no_key_d_32() {
     until("a line for each", || lesser.into_iter().all(is_logged));
     operator.restart();
     operator.shell(&format!("cd node-1/data; ls {}", lesser.join(" "))).ok();
+}
+
+/// Regression test: a restore over a running node went unnoticed, and a swapped directory signed its blocks again.
+#[test]
+fn a_backup_that_takes_the_place_of_a_running_validator_is_noticed_d_32() {
+    let mut operator = Operator::of(3);
+    operator.restart_after("cp -a node-1 backup");
+    operator.restart();
+    operator.shell("cp backup/data/blocks/* node-1/data/blocks/").ok();
+    until("the repair", || operator.node.metric("timecoin_mended_blocks_total") > 0);
+    for mishap in ["cp backup/data/ledger.redb node-1/data/", ": >node-1/data/blocks.redb"] {
+        let told = operator.cause(mishap, &["was overwritten or emptied", "has paused"]);
+        operator.node.process.stop("-TERM");
+        operator.follow(&told.replace("repair", "repair --config node-1/config.toml"));
+        operator.node = start(&operator.network, operator.others.first());
+        operator.await_calm();
+    }
+    let told = operator.cause("mv node-1 old; cp -a backup node-1", &["/node-1 was moved to"]);
+    operator.node.process.stop("-TERM");
+    operator.shell("exec timed --config node-1/config.toml").fails_with("is an old copy");
+    operator.follow(&told);
+    operator.node = start(&operator.network, operator.others.first());
+    operator.await_calm();
 }

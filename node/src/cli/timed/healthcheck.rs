@@ -81,6 +81,13 @@ impl HealthcheckArgs {
     }
 }
 
+/// Returns the text of the check `files` of the node whose metrics are at `listen`, if it has one.
+pub(super) async fn files_warning(listen: std::net::SocketAddr) -> Option<String> {
+    let host = crate::cli::own_address(listen).to_string();
+    let answer = tokio::time::timeout(Duration::from_secs(3), ask(&host, "/healthz?verbose")).await.ok()?.ok()?;
+    answer.body.lines().find_map(|line| Some(line.split_once("] files: ")?.1.to_owned()))
+}
+
 /// Splits an `http://` URL into host (with port) and path.
 fn split(url: &str) -> Result<(&str, &str), Misuse> {
     let malformed = || Misuse::HealthUrl(url.to_owned());

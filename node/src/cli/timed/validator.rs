@@ -28,7 +28,14 @@ impl ValidatorCommand {
         // A stopped node has no cookie. Let the call report that it is not running.
         let cookie = rpc.cookie.filter(|file| file.exists());
         let client = Client::new(&url, cookie.as_deref())?;
-        let mut status = client.call("masternodestatus", json!([])).await.map_err(|failure| match failure {
+        let status = client.call("masternodestatus", json!([])).await;
+        // The cookie may be gone with the whole data directory. The health checks need no password.
+        if let (Err(RpcFailure::Access { .. }), Some(listen)) = (&status, config.metrics)
+            && let Some(warning) = super::healthcheck::files_warning(listen).await
+        {
+            return Err(Failure::input(warning));
+        }
+        let mut status = status.map_err(|failure| match failure {
             // The usual advice is a flag of `time-cli`.
             RpcFailure::Access { .. } => Failure::input(format!(
                 "{failure}. Either another node uses this rpc.listen, or this node's rpc.cookie_file is missing. A \

@@ -4,6 +4,7 @@ use super::folder::{FOLDER, InDirectory, SegmentFolder, name_of};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::SystemTime;
+use timecoin_protocol::validator::Height;
 
 /// The segments of a data directory at the last look.
 #[derive(Debug, Default)]
@@ -13,6 +14,8 @@ pub(crate) struct SegmentListing {
     modified: Option<SystemTime>,
     /// The number and date of each segment.
     segments: BTreeSet<(u64, Option<SystemTime>)>,
+    /// The last block. An older copy that overwrites its segment changes no name, but lacks this block.
+    pub(in crate::store) tip: Height,
 }
 
 impl SegmentListing {
@@ -25,7 +28,7 @@ impl SegmentListing {
         }
         let Ok(numbers) = InDirectory::new(dir).numbers() else { return Vec::new() };
         let segments = numbers.into_iter().map(|number| (number, date_of(&name_of(number)))).collect();
-        let before = std::mem::replace(self, Self { modified, segments });
+        let before = std::mem::replace(self, Self { modified, segments, tip: self.tip });
         before.segments.difference(&self.segments).map(|(number, _)| *number).collect()
     }
 }

@@ -146,12 +146,18 @@ impl BlockStore {
         self.kept().ranges().flat_map(ends).filter(|end| !self.files.has_place(*end)).map(number_of).collect()
     }
 
-    /// Lists the last block of a segment if it is damaged. An older copy of the file lacks at least that one.
-    pub fn check_end(&self, number: u64) {
-        let Some(end) = heights_of(number).rfind(|height| self.has(*height)) else { return };
-        // It may have been pruned meanwhile.
-        if let Some(error) = self.read(end).err().filter(|_| self.has(end)) {
-            self.note_damage(end, error);
+    /// Returns the last visible block of a segment. An older copy of the file lacks at least that one.
+    pub fn end_of(&self, number: u64) -> Option<Height> {
+        heights_of(number).rfind(|height| self.has(*height))
+    }
+
+    /// Lists a visible block if it is not intact on the disk.
+    pub fn check(&self, height: Height) {
+        if !self.files.is_intact(height)
+            && self.has(height)
+            && let Err(error) = self.read(height)
+        {
+            self.note_damage(height, error);
         }
     }
 

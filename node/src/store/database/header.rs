@@ -59,8 +59,13 @@ impl Header {
             let slot = header.slot();
             slot.get(..SLOT_CHECKSUM).map(checksum) == field(slot, SLOT_CHECKSUM).map(u128::from_le_bytes)
         });
-        all.sort_by_key(|header| Reverse(field(header.slot(), SLOT_NUMBER).map(u64::from_le_bytes)));
+        all.sort_by_key(|header| Reverse(header.number()));
         all
+    }
+
+    /// Returns the number of the primary commit.
+    pub fn number(&self) -> Option<u64> {
+        field(self.slot(), SLOT_NUMBER).map(u64::from_le_bytes)
     }
 
     /// Makes the primary commit durable in two phases, after which redb ignores the other one. All

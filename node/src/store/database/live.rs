@@ -34,6 +34,14 @@ impl LiveFile {
         Ok(Self { file, disk: file.tried(|| FileBackend::new(opened))? })
     }
 
+    /// Returns the number of the last commit, which only grows; 0 for an empty file, and `None` if it is unreadable.
+    pub fn last_commit(&self) -> Option<u64> {
+        match Header::read(&self.disk) {
+            Some(header) => header.candidates().first()?.number(),
+            None => self.disk.len().ok().filter(|bytes| *bytes == 0),
+        }
+    }
+
     /// Returns a value of the table `meta`.
     pub fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
         self.read(|header| {

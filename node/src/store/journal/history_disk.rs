@@ -7,6 +7,7 @@
 use super::history::HistoryHead;
 use super::{JournalHead, StoredJournal};
 use crate::mutex::lock;
+use crate::platform::create_link;
 use crate::store::directory::create_durably;
 use crate::store::open_file::{Displacement, OpenFile};
 use crate::store::{StoreError, StoreFile};
@@ -59,6 +60,8 @@ struct State {
     last_synced: Option<Sample>,
     /// The warning about a mishap that the node has made good by itself.
     repair: Option<String>,
+    /// A link to the renamed file, beside another file that has taken its path.
+    signpost: Option<PathBuf>,
 }
 
 fn backend_of(file: &File) -> io::Result<FileBackend> {
@@ -72,7 +75,14 @@ impl HistoryDisk {
         let disk = backend_of(&file).map_err(failed)?;
         let open = OpenFile::new(file, path).map_err(failed)?;
         let history = Arc::new(Self {
-            state: Mutex::new(State { open, disk, last_written: None, last_synced: None, repair: None }),
+            state: Mutex::new(State {
+                open,
+                disk,
+                last_written: None,
+                last_synced: None,
+                repair: None,
+                signpost: None,
+            }),
             warning: ArcSwapOption::empty(),
             is_unsaved: AtomicBool::new(false),
             is_overwritten: Arc::default(),
@@ -119,6 +129,7 @@ impl State {
         while let Some(found) = self.open.displacement() {
             let command = found.remedy().map(|command| format!(" with `{command}`")).unwrap_or_default();
             let Displacement::Deleted { path, .. } = &found else {
+                self.leave_signpost(&found);
                 return Ok(Some(format!(
                     "the next start would not find the vote history that the node writes to: {found}. Any file in its \
                      place is stale. Put it back{command}, or set validator.history_file before the next start"
@@ -142,7 +153,20 @@ impl State {
                 }
             }
         }
+        if let Some(link) = self.signpost.take().filter(|link| link.is_symlink()) {
+            let _ = std::fs::remove_file(link);
+        }
         Ok(None)
+    }
+
+    /// Lets the next start find the real history if a copy has taken its place. If the whole directory was swapped
+    /// for a backup, nothing else in it would show that the copy is stale.
+    fn leave_signpost(&mut self, found: &Displacement) {
+        let Some(real) = self.open.name_after(found) else { return };
+        let Ok(copy) = self.open.path().canonicalize() else { return };
+        if !rescue_names(&copy).any(|name| name.canonicalize().is_ok_and(|target| target == real)) {
+            self.signpost = rescue_names(&copy).find(|link| create_link(&real, link).is_ok());
+        }
     }
 
     /// Continues in a copy at `path`, or beside it if that name is taken. Returns the copy's name.

@@ -72,7 +72,7 @@ fn an_export_is_stale_if_a_later_block_has_a_precommit_of_its_key_d_16() {
     assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
 }
 
-/// Regression test: only the height was compared, and a sole validator asks no peer.
+/// Regression test: only the height was compared, and a sole validator asks no peer (D-33).
 #[test]
 fn a_copy_that_lacks_the_votes_of_one_payment_or_block_does_not_sign_d_33() {
     for has_block in [false, true] {
