@@ -25,7 +25,7 @@ fn a_disk_without_inodes_or_space_is_named_with_its_remedy_d_23() {
     if !can_mount() {
         return;
     }
-    let network = NetworkDirectory::with_blocks(1, 20, LONG_EPOCH);
+    let network = NetworkDirectory::with_blocks(1, 100, LONG_EPOCH);
     // The second start finds the same disk, with space.
     let script = r#"mkdir disk; mount -t tmpfs -o size=80m,nr_inodes=20 disk disk; mv validator.key.history disk/votes
         "$0" "$@" --stop-with-stdin || echo "exit code $?" >&2; rm disk/full; exec "$0" "$@""#;
