@@ -195,7 +195,7 @@ impl Chain {
             self.ensure_same_network(&view)?;
             let mut sum = match listing.take() {
                 Some(sum) => Listing { view: sum.view.merge(view), ..sum },
-                None => Listing { entries: Vec::new(), view, tip: None, known_from: None, known_from_ms: Some(0) },
+                None => Listing { entries: Vec::new(), view, tip: None, known_from: Some(0), known_from_ms: Some(0) },
             };
             let mut lag = None;
             for (cursor, answer) in std::mem::take(&mut cursors).into_iter().zip(answers) {
@@ -252,7 +252,8 @@ impl Chain {
         if tip.is_some_and(|tip| newest > Some(Height(tip.height))) {
             return Err(self.unproven("its history goes beyond its last block"));
         }
-        sum.known_from = sum.known_from.max(page.known_from.map(|height| height.0));
+        // One node's word does not cover the page of another, which may have pruned and not say so.
+        sum.known_from = sum.known_from.zip(page.known_from).map(|(one, other)| one.max(other.0));
         sum.known_from_ms = sum.known_from_ms.zip(page.known_from_ms).map(|(one, other)| one.max(other));
         let next = page.next.or(page.earlier.flatten()).filter(|next| next.height.0 >= query.from);
         let goes_on = next.is_some() && page.transactions.last().is_none_or(|last| query.is_recent(last));

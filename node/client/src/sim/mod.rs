@@ -86,10 +86,11 @@ fn seeds() {
 }
 
 /// Regression test: these seeds found a torn address counter, and a resent payment that passed for a
-/// new one. In the last, a later page came from a node that lagged and overstated its tip.
+/// new one. In the last two, a later page came from a node that lagged and overstated its tip, and from an old node
+/// that had pruned.
 #[test]
 fn known_faults_stay_mended() {
-    assert_eq!([63_656, 96_737, 2_048].map(|seed| scenario::run(seed).violation), [None, None, None]);
+    assert_eq!([63_656, 96_737, 2_048, 28_913].map(|seed| scenario::run(seed).violation), [const { None }; 4]);
 }
 
 #[test]
