@@ -40,7 +40,7 @@ mod tests {
         }
         assert!(!read("data_dir = # “none”").unwrap_err().to_string().contains("curly"));
         assert!(read(r"data_dir = 'C:\node\data'").unwrap().problems.is_empty());
-        // These escapes are valid, so only the path shows the mistake.
+        // TOML accepts `\n` and `\t` as escapes, so only the path shows the mistake.
         let fault = crate::config::values::path("".as_ref(), "C:\node\temp", false).unwrap_err();
         assert!(fault.to_string().contains("single quotes"), "{fault}");
     }

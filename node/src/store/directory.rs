@@ -140,7 +140,7 @@ fn lock_directory(dir: &Path) -> Result<Option<FileLock>, StoreError> {
     };
     let directory = try_lock(dir)?;
     if is_missing(&dir.join(LOCK_FILE)) {
-        // Earlier releases do not lock the directory, but their databases.
+        // Earlier releases lock their databases, but not the directory.
         try_lock(&dir.join(StoreFile::Ledger.name()))?;
     }
     Ok(directory)

@@ -41,7 +41,7 @@ struct Data {
 struct Database {
     open: OpenFile,
     content: LiveFile,
-    /// The highest commit that was seen in the file. `cp` of a backup keeps the inode, but sets this number back.
+    /// The file's last commit at the previous check. `cp` of a backup keeps the inode, but sets this number back.
     last_commit: Option<u64>,
     was_overwritten: bool,
 }

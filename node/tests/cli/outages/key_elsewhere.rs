@@ -21,7 +21,7 @@ fn a_validator_names_the_node_with_a_copy_of_its_key_but_not_the_one_that_it_mov
     let moved = Node::start(
         hidden.env("TIMED_NETWORK__RESERVED", sentry.address()).env("TIMED_NETWORK__RESERVED_ONLY", "true"),
     );
-    // These take over 10 s, after which the node heeds announcements.
+    // Seventy blocks outlast the 10 s after a start in which a node ignores announcements of its key.
     moved.await_height(first.height() + 70);
     assert!(!network.log("node-new").contains("another node"));
 
