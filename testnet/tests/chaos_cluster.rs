@@ -2,15 +2,29 @@
 #![cfg(unix)]
 
 use crate::support::{all_gone, options};
+use std::fmt::Debug;
+use std::path::Path;
 use std::time::Duration;
-use timecoin_testnet::chaos::{Options, run_for_blocks};
+use timecoin_testnet::chaos::{Options, Report, run_for_blocks};
 use timecoin_testnet::cluster::ClusterOptions;
 
 /// Timeout of the whole test.
 const TEST_MAX: Duration = Duration::from_secs(400);
+/// Time in which all payments must reach a block after the last fault.
+const SETTLE_MAX: Duration = Duration::from_secs(120);
 
-fn cluster(directory: &std::path::Path) -> ClusterOptions {
+fn cluster(directory: &Path) -> ClusterOptions {
     options(4, directory, 20, Some("rpc.unsafe_methods=true"))
+}
+
+/// Awaits a run, and checks that it has lost no payment and left no process behind.
+async fn survives(directory: &Path, run: impl Future<Output = Result<Report, impl Debug>>) -> Report {
+    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
+    let payments = &report.payments;
+    assert_eq!(report.violations, [] as [String; 0], "{report}");
+    assert_eq!(payments.committed, payments.planned - payments.pairs, "all but one half of each pair\n{report}");
+    all_gone(directory);
+    report
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -18,25 +32,16 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
     let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = cluster(directory.path());
-    let settle = Duration::from_secs(120);
-    let options = Options { seconds: 45, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle };
+    let options = Options { seconds: 45, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
     // The faults must outlast an epoch, which no number of seconds ensures.
-    let run = tokio::time::timeout(TEST_MAX, Box::pin(run_for_blocks(&cluster, &options, cluster.epoch_blocks + 1)));
-    let report = run.await.expect("the run ends in time").unwrap();
-
-    assert_eq!(report.violations, [] as [String; 0], "{report}");
+    let run = Box::pin(run_for_blocks(&cluster, &options, cluster.epoch_blocks + 1));
+    let report = survives(directory.path(), run).await;
     let (harm, payments) = (&report.harm, &report.payments);
     assert!(harm.kills >= 6 && harm.storms > 0 && harm.episodes > harm.storms, "{report}");
     assert!(harm.pauses + harm.cut_off > 0 && report.blocks > 20, "{report}");
     assert_eq!(payments.accepted + payments.refused, payments.planned, "{report}");
     assert!(payments.planned > 200 && payments.pairs > 5, "{report}");
-    assert_eq!(
-        payments.committed,
-        payments.planned - payments.pairs,
-        "one half of each pair, and all others\n{report}"
-    );
     assert!(report.recovery.from_kill.count > 0 && report.recovery.stall.count == harm.storms, "{report}");
-    all_gone(directory.path());
 }
 
 #[cfg(target_os = "linux")]
@@ -47,16 +52,10 @@ async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
     let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 5, ..cluster(directory.path()) };
-    let settle = Duration::from_secs(120);
-    let options = Options { seconds: 30, kills: 1, rate: 10.0, double_spends: 0.1, seed: 5, settle };
+    let options = Options { seconds: 30, kills: 1, rate: 10.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
     let run = Box::pin(run_with_drills(&cluster, &options, &[Drill::Logs, Drill::Dates, Drill::Joins]));
-    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
-
-    assert_eq!(report.violations, [] as [String; 0], "{report}");
-    let (harm, payments) = (&report.harm, &report.payments);
-    assert!(harm.broken_logs > 0 && harm.wrong_dates > 0 && harm.joins > 0, "{report}");
-    assert_eq!(payments.committed, payments.planned - payments.pairs, "{report}");
-    all_gone(directory.path());
+    let report = survives(directory.path(), run).await;
+    assert!(report.harm.broken_logs > 0 && report.harm.wrong_dates > 0 && report.harm.joins > 0, "{report}");
 }
 
 /// Regression test: each of these accidents halted the network for good.
@@ -67,15 +66,9 @@ async fn blocks_go_on_after_two_validators_lose_their_data_and_after_a_date_a_ye
     let directory = tempfile::tempdir().unwrap();
     // No epoch ends, so the validators must sign again in the same one.
     let cluster = ClusterOptions { epoch_blocks: 10_000, ..cluster(directory.path()) };
-    let settle = Duration::from_secs(120);
-    let options = Options { seconds: 15, kills: 0, rate: 10.0, double_spends: 0.1, seed: 5, settle };
+    let options = Options { seconds: 15, kills: 0, rate: 10.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
     let drills = [Accident::LostData, Accident::FutureDate].map(AnyDrill::Accident);
-    let run = Box::pin(run_with_any_drills(&cluster, &options, &drills));
-    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
-
-    assert_eq!(report.violations, [] as [String; 0], "{report}");
-    assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");
-    all_gone(directory.path());
+    survives(directory.path(), Box::pin(run_with_any_drills(&cluster, &options, &drills))).await;
 }
 
 /// Regression test: before rule set 3, each of these halted the network for good (V-6, V-7).
@@ -84,15 +77,9 @@ async fn blocks_go_on_after_a_bond_without_a_node_and_after_strangers_vanish_and
     use timecoin_testnet::chaos::{Accident, AnyDrill, run_with_any_drills};
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 4, ..cluster(directory.path()) };
-    let settle = Duration::from_secs(120);
-    let options = Options { seconds: 20, kills: 0, rate: 5.0, double_spends: 0.1, seed: 5, settle };
+    let options = Options { seconds: 20, kills: 0, rate: 5.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
     let drills = [Accident::BondWithoutNode, Accident::Strangers].map(AnyDrill::Accident);
-    let run = Box::pin(run_with_any_drills(&cluster, &options, &drills));
-    let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
-
-    assert_eq!(report.violations, [] as [String; 0], "{report}");
-    assert_eq!(report.payments.committed, report.payments.planned - report.payments.pairs, "{report}");
-    all_gone(directory.path());
+    survives(directory.path(), Box::pin(run_with_any_drills(&cluster, &options, &drills))).await;
 }
 
 /// Regression test: the generator gave up on a child, and sent its lost parent again only after the run.
@@ -118,7 +105,7 @@ async fn a_payment_is_delivered_although_the_only_node_that_had_its_parent_lost_
     .await;
     fleet.restart(3, |_| std::fs::remove_dir_all(directory.path().join("node-4/data")).unwrap()).await.unwrap();
 
-    let outcome = traffic.finish(Duration::from_secs(120)).await.unwrap();
+    let outcome = traffic.finish(SETTLE_MAX).await.unwrap();
     assert_eq!(outcome.violations, [] as [String; 0]);
     assert_eq!(outcome.payments.committed, outcome.payments.planned);
     assert!(fleet.stop().await);

@@ -8,6 +8,7 @@ use super::load::Effective;
 use super::settings::RpcSection;
 use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
 use crate::bounds::{EPOCHS_KEPT_MIN, PEERS_MAX};
+use crate::platform::with_suffix;
 use ipnet::IpNet;
 use libp2p::Multiaddr;
 use std::collections::HashSet;
@@ -59,9 +60,7 @@ pub struct NodeConfig {
 /// Returns the default path of a vote history: the key file's path plus `.history`.
 #[must_use]
 pub fn history_beside(key_file: &Path) -> PathBuf {
-    let mut name = key_file.as_os_str().to_owned();
-    name.push(".history");
-    PathBuf::from(name)
+    with_suffix(key_file, ".history")
 }
 
 /// Settings of the JSON-RPC server.

@@ -20,6 +20,7 @@ pub(crate) use system::{
 };
 
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Niceness of the threads that serve clients, execute blocks or write checkpoints.
@@ -72,6 +73,11 @@ pub(crate) struct Ownership {
     pub(crate) owner: User,
     pub(crate) mode: u32,
     pub(crate) process: User,
+}
+
+/// Returns `path` with `suffix` appended to its name. `Path::with_extension` would replace an extension.
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    [path.as_os_str(), suffix.as_ref()].into_iter().collect::<std::ffi::OsString>().into()
 }
 
 /// Lowers the current thread's priority to `niceness` (0 to 19). Does nothing outside Linux, where

@@ -1,5 +1,6 @@
 //! Nodes that meet rules which they do not know (`SPEC.md` N-24, N-25), and forged snapshot paths.
 
+use crate::store::support::edit_database;
 use crate::support::{own, validator};
 use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
@@ -129,16 +130,12 @@ async fn a_node_holds_and_says_why_also_after_a_restart_without_peers_n_24() {
 async fn a_damaged_ledger_is_not_mistaken_for_later_rules_d_11() {
     let home = tempfile::tempdir().unwrap();
     drop(Store::open(&home.path().join("data"), &genesis()).unwrap());
-    {
-        let ledger = redb::Database::open(home.path().join("data/ledger.redb")).unwrap();
-        let write = ledger.begin_write().unwrap();
+    edit_database(&home.path().join("data/ledger.redb"), |write| {
         let mut table = write.open_table(redb::TableDefinition::<&[u8; 36], &[u8]>::new("utxos")).unwrap();
         let first = table.first().unwrap().map(|(key, utxo)| (*key.value(), decode_trusted(utxo.value()).unwrap()));
         let (key, utxo) = first.unwrap();
         table.insert(&key, encode(&Utxo { height: 1, ..utxo }).as_slice()).unwrap();
-        drop(table);
-        write.commit().unwrap();
-    }
+    });
     let node = start(home.path(), vec![newer_peer().await]).await;
     let reason = tokio::time::timeout(WAIT_TIMEOUT, node.failed()).await.unwrap();
     assert!(reason.text.contains("timed db repair") && !reason.text.contains(ADVICE), "{}", reason.text);

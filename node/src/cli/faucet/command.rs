@@ -7,7 +7,7 @@ use crate::cli::Failure;
 use crate::cli::output::Output;
 use crate::exit::Exit;
 use crate::node::StartError;
-use crate::platform::StopSignals;
+use crate::platform::{StopSignals, with_suffix};
 use crate::wallet::parse_amount;
 use clap::Args;
 use serde_json::json;
@@ -57,12 +57,10 @@ impl FaucetArgs {
         let output = Output { json };
         let mut stop = StopSignals::for_server().map_err(Failure::Runtime)?;
         let Self { mnemonic_file, rpc, cookie, amount, hours, listen, proxy, claims_file } = self;
-        let mut beside = mnemonic_file.clone().into_os_string();
-        beside.push(".claims");
+        let beside = with_suffix(&mnemonic_file, ".claims");
         let payer = Payer::open(PayerOptions { rpc, cookie, mnemonic_file, amount }).await?;
         let listener = bind(listen).await?;
-        let file =
-            ClaimsFile { path: claims_file.clone().unwrap_or_else(|| beside.into()), genesis: payer.genesis_hash() };
+        let file = ClaimsFile { path: claims_file.clone().unwrap_or(beside), genesis: payer.genesis_hash() };
         let refill = payer.address();
         let mut faucet = Faucet::new(payer, hours, proxy);
         file.load(&mut faucet.limits())?;

@@ -7,7 +7,7 @@
 use super::history::HistoryHead;
 use super::{JournalHead, StoredJournal};
 use crate::mutex::lock;
-use crate::platform::create_link;
+use crate::platform::{create_link, with_suffix};
 use crate::store::directory::create_durably;
 use crate::store::open_file::{Displacement, OpenFile};
 use crate::store::{StoreError, StoreFile};
@@ -32,11 +32,7 @@ type Sample = (u64, [u8; 32]);
 
 /// Returns the names that a rescued history gets if another file has taken `path`.
 pub(crate) fn rescue_names(path: &Path) -> impl Iterator<Item = PathBuf> {
-    (1..=RESCUES_MAX).map(move |number| {
-        let mut name = path.as_os_str().to_owned();
-        name.push(format!(".rescued-{number}"));
-        name.into()
-    })
+    (1..=RESCUES_MAX).map(move |number| with_suffix(path, &format!(".rescued-{number}")))
 }
 
 /// An open vote history.

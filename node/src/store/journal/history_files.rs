@@ -2,6 +2,7 @@
 
 use super::history::{HistoryAt, HistoryHead};
 use super::{Exported, JournalHead, Owner, Provenance, StoredJournal};
+use crate::platform::with_suffix;
 use crate::store::database::Scratch;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
@@ -121,9 +122,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     if to.exists() {
         return Err(StoreError::ExportExists { path: to.to_owned() });
     }
-    let mut part = to.as_os_str().to_owned();
-    part.push(".part");
-    let part = PathBuf::from(part);
+    let part = with_suffix(to, ".part");
     let mut history = open_file(&at.path)?;
     let Some(head) = head_of(&history, at)? else { return Err(StoreError::NoHistory { path: at.path.clone() }) };
     if head.is_retired {

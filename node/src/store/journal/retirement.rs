@@ -3,6 +3,7 @@
 use super::history::{HistoryAt, HistoryHead, Voted};
 use super::history_files::{create_file, open_file};
 use super::{JournalHead, StoredJournal};
+use crate::platform::with_suffix;
 use crate::store::remains::Remains;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
@@ -92,9 +93,7 @@ impl OldHistory {
         let Self { at, journal, .. } = self;
         let failed = |source| StoreError::Io { what: "replace the vote history", path: at.path.clone(), source };
         let path = std::fs::canonicalize(&at.path).map_err(failed)?;
-        let mut part = path.clone().into_os_string();
-        part.push(".part");
-        let part = std::path::PathBuf::from(part);
+        let part = with_suffix(&path, ".part");
         if part.exists() {
             std::fs::remove_file(&part).map_err(failed)?;
         }

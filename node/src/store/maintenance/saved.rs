@@ -1,6 +1,7 @@
 //! Keeps the files that a repair replaces, as `NAME.saved-N` on the same disk (`STORE.md` D-22).
 
 use super::Maintenance;
+use crate::platform::with_suffix;
 use crate::store::directory::{STORE_FILES, failed, link_target, remove};
 use crate::store::rename::rename_durably;
 use crate::store::{SEGMENT_FOLDER, StoreError};
@@ -31,11 +32,7 @@ pub(super) fn save(path: &Path) -> Result<(), StoreError> {
     if !path.metadata().is_ok_and(|file| file.len() > 0) {
         return Ok(());
     }
-    let name = |number: u32| {
-        let mut name = path.clone().into_os_string();
-        name.push(format!("{MARK}{number}"));
-        PathBuf::from(name)
-    };
+    let name = |number: u32| with_suffix(&path, &format!("{MARK}{number}"));
     let saved = (1..u32::MAX).map(name).find(|name| !name.exists()).unwrap_or_default();
     // Some file systems have no hard links.
     let copy = |_| std::fs::copy(&path, &saved).and_then(|_| File::options().write(true).open(&saved)?.sync_all());

@@ -1,6 +1,6 @@
 //! Tests of data directory ownership and locking (`SPEC.md` D-8).
 
-use crate::store::support::{Chain, genesis, owner};
+use crate::store::support::{Chain, edit_database, genesis, owner};
 use timecoin_node::exit::Exit;
 use timecoin_node::store::{Store, StoreError, StoreFile};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
@@ -111,12 +111,10 @@ fn a_directory_of_another_network_is_refused() {
 fn a_directory_of_another_layout_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     drop(Store::open(dir.path(), &genesis()).unwrap());
-    let database = redb::Database::create(dir.path().join("blocks.redb")).unwrap();
-    let transaction = database.begin_write().unwrap();
-    let table = redb::TableDefinition::<&str, &[u8]>::new("meta");
-    transaction.open_table(table).unwrap().insert("schema", [99, 0, 0, 0].as_slice()).unwrap();
-    transaction.commit().unwrap();
-    drop(database);
+    edit_database(&dir.path().join("blocks.redb"), |transaction| {
+        let table = redb::TableDefinition::<&str, &[u8]>::new("meta");
+        transaction.open_table(table).unwrap().insert("schema", [99, 0, 0, 0].as_slice()).unwrap();
+    });
     let error = Store::open(dir.path(), &genesis()).unwrap_err();
     assert!(matches!(error, StoreError::OtherVersion { file: StoreFile::Blocks, found: 99, .. }), "{error}");
 }

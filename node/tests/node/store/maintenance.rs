@@ -1,9 +1,9 @@
 //! Faults that `timed db` finds and repairs (`SPEC.md` D-22).
 
-use crate::store::support::Choices;
 use crate::store::support::solo::Stopped;
-use redb::{Database, ReadableTable, TableDefinition, WriteTransaction};
-use std::path::{Path, PathBuf};
+use crate::store::support::{Choices, edit_database};
+use redb::{ReadableTable, TableDefinition, WriteTransaction};
+use std::path::PathBuf;
 use timecoin_node::store::{Maintenance, MaintenanceReport, Remedy, StoreFile};
 
 const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
@@ -40,13 +40,6 @@ fn files(node: &Stopped) -> Vec<(PathBuf, Vec<u8>)> {
     files.into_iter().map(|path| (path.clone(), std::fs::read(path).unwrap())).collect()
 }
 
-fn change(file: &Path, change: impl FnOnce(&WriteTransaction)) {
-    let database = Database::open(file).unwrap();
-    let transaction = database.begin_write().unwrap();
-    change(&transaction);
-    transaction.commit().unwrap();
-}
-
 #[test]
 fn a_sound_node_is_found_sound_and_no_file_changes() {
     let node = Stopped::new();
@@ -66,7 +59,7 @@ fn a_sound_node_is_found_sound_and_no_file_changes() {
 fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
     let blocks = |change_blocks: fn(&WriteTransaction)| {
         let node = Stopped::new();
-        change(&node.data.join("blocks.redb"), change_blocks);
+        edit_database(&node.data.join("blocks.redb"), change_blocks);
         faults(&node)
     };
     let found = blocks(|transaction| drop(transaction.open_table(BLOCKS).unwrap().remove(4).unwrap()));
@@ -87,7 +80,7 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
 
     let ledger = |change_ledger: fn(&WriteTransaction)| {
         let node = Stopped::new();
-        change(&node.ledger(), change_ledger);
+        edit_database(&node.ledger(), change_ledger);
         let found = faults(&node);
         assert_eq!(repair(&node), [Remedy::RebuildLedger], "{found}");
         assert_eq!(faults(&node), "");

@@ -1,23 +1,16 @@
 //! Completing the index of memos from stored blocks (`STORE.md` D-29).
 
-use crate::store::support::Chain;
 use crate::store::support::solo::{MEMO, Stopped};
-use redb::{Database, TableDefinition, WriteTransaction};
+use crate::store::support::{Chain, edit_database};
+use redb::TableDefinition;
 use std::path::Path;
 use timecoin_node::store::Store;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 
-fn change(file: &Path, change: impl FnOnce(&WriteTransaction)) {
-    let database = Database::open(file).unwrap();
-    let transaction = database.begin_write().unwrap();
-    change(&transaction);
-    transaction.commit().unwrap();
-}
-
 /// Empties the index and sets its end, as if an earlier program had written the blocks above it.
 fn cut_index(ledger: &Path, end: u64) {
-    change(ledger, |transaction| {
+    edit_database(ledger, |transaction| {
         transaction.delete_table(TableDefinition::<&[u8; 32], ()>::new("memos")).unwrap();
         let mut meta = transaction.open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();
         meta.insert("memos", end.to_le_bytes().as_slice()).unwrap();
@@ -53,7 +46,7 @@ fn the_index_stays_incomplete_until_a_damaged_block_is_mended() {
     let node = Stopped::new();
     let block = node.open().unwrap().reader.transaction(&node.paid[0]).unwrap().unwrap().block;
     cut_index(&node.ledger(), 0);
-    change(&node.data.join("blocks.redb"), |transaction| {
+    edit_database(&node.data.join("blocks.redb"), |transaction| {
         let mut blocks = transaction.open_table(TableDefinition::<u64, &[u8]>::new("blocks")).unwrap();
         blocks.insert(block.block.header.height.0, b"rot".as_slice()).unwrap();
     });

@@ -1,7 +1,8 @@
 //! Databases of earlier versions (`SPEC.md` D-8).
 
+use crate::store::support::edit_database;
 use crate::store::support::solo::Stopped;
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle};
 use std::path::Path;
 use timecoin_node::store::{StoreError, StoreFile};
 use timecoin_protocol::engine::Ledger;
@@ -12,16 +13,9 @@ const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("block
 /// A table that only the previous version had.
 const GONE: TableDefinition<'static, u64, u64> = TableDefinition::new("gone");
 
-fn change(file: &Path, change: impl FnOnce(&WriteTransaction)) {
-    let database = Database::open(file).unwrap();
-    let transaction = database.begin_write().unwrap();
-    change(&transaction);
-    transaction.commit().unwrap();
-}
-
 /// Downgrades a ledger to the previous version, adding an obsolete table and removing a new one.
 fn make_older(ledger: &Path) {
-    change(ledger, |transaction| {
+    edit_database(ledger, |transaction| {
         let mut meta = transaction.open_table(META).unwrap();
         let version = u32::from_le_bytes(meta.get("schema").unwrap().unwrap().value().try_into().unwrap());
         meta.insert("schema", (version - 1).to_le_bytes().as_slice()).unwrap();
@@ -54,19 +48,19 @@ fn a_ledger_of_an_earlier_version_is_made_anew_from_the_blocks() {
 fn a_ledger_that_began_with_a_snapshot_is_not_dropped_for_its_version() {
     let node = Stopped::new();
     make_older(&node.ledger());
-    change(&node.data.join("blocks.redb"), |transaction| {
+    edit_database(&node.data.join("blocks.redb"), |transaction| {
         drop(transaction.open_table(BLOCKS).unwrap().remove(1).unwrap())
     });
     let error = node.open().unwrap_err();
     assert!(matches!(error, StoreError::OtherVersion { file: StoreFile::Ledger, .. }), "{error}");
-    change(&node.ledger(), |transaction| assert!(transaction.delete_table(GONE).unwrap(), "it is as it was"));
+    edit_database(&node.ledger(), |transaction| assert!(transaction.delete_table(GONE).unwrap(), "it is as it was"));
 }
 
 /// Blocks cannot be rebuilt from other files.
 #[test]
 fn blocks_of_a_version_from_which_no_step_leads_on_are_refused() {
     let node = Stopped::new();
-    change(&node.data.join("blocks.redb"), |transaction| {
+    edit_database(&node.data.join("blocks.redb"), |transaction| {
         transaction.open_table(META).unwrap().insert("schema", 1_u32.to_le_bytes().as_slice()).unwrap();
     });
     let error = node.open().unwrap_err();

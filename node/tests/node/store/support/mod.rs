@@ -27,6 +27,14 @@ pub fn owner(number: u8) -> Owner {
     Owner([number; 20])
 }
 
+/// Changes the database of a stopped node in one transaction.
+pub fn edit_database(file: &std::path::Path, change: impl FnOnce(&redb::WriteTransaction)) {
+    let database = redb::Database::open(file).unwrap();
+    let transaction = database.begin_write().unwrap();
+    change(&transaction);
+    transaction.commit().unwrap();
+}
+
 /// Returns a devnet with one bond, and two outputs for each owner.
 pub fn genesis() -> Genesis {
     let bond = Output {
