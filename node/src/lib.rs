@@ -57,7 +57,7 @@
 //! |---|---|
 //! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, [`http_server`], [`version`], [`clock`], [`wallet`], [`config`] |
 //! | disk and wire | [`store`], `relaunch`, [`network`] |
-//! | published state | [`view`], and `status`, which puts it into words for the operator |
+//! | published state | [`view`], and `status`, which puts it into words, with its parts [`quorum`] and [`signing`] |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
 //! | readers | `query`, [`metrics`], [`rpc`], [`web`] |
 //! | programs | [`node`], [`cli`], and the benchmark `cost` |
