@@ -1,7 +1,7 @@
 //! A TimeCoin node in a program's own swarm, beside a protocol of that program.
 //!
 //! `cargo run --example embedded -- my-node/config.toml` joins the node's network, prints final
-//! payments, and answers `/example/kad`, a DHT of its own.
+//! payments, and answers `/example/kad`, a DHT of its own. A crash loses unread events, so a shop needs a `Watcher`.
 
 use futures::StreamExt;
 use libp2p::kad::{self, store::MemoryStore};

@@ -40,7 +40,7 @@
 //! ```
 //!
 //! `examples/embedded.rs` adds a protocol of its own to that swarm. Wallets and shops need no node,
-//! and use `timecoin-client` instead. `docs/EMBEDDING.md` has the lines for your `Cargo.toml`.
+//! and use `timecoin-client` instead. `docs/EMBEDDING.md` has the lines for your `Cargo.toml`, and the limits of events.
 //!
 //! # Internals
 //!

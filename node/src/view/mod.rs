@@ -396,7 +396,7 @@ impl View {
         let _ = self.events.send(event);
     }
 
-    /// Submits a transaction to the driver, for admission or as a dry run.
+    /// Submits a transaction for admission. With `test_only`, it is only checked, and **not sent**.
     ///
     /// # Errors
     /// [`SubmitError`]: refused, badly signed, or too many calls at once.
