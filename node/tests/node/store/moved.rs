@@ -96,6 +96,15 @@ fn a_copy_that_lacks_the_votes_of_one_payment_or_block_does_not_sign_d_33() {
     }
 }
 
+/// The file is this validator's from a later block. A note that is not understood would be ignored silently.
+#[test]
+fn a_note_of_version_0_5_still_exposes_a_stale_history_d_33() {
+    let stopped = Stopped::at(3);
+    fs::copy("tests/data/last-0.5.0.signed", stopped.data.join("last.signed")).unwrap();
+    let signing = start(&stopped).consensus.engine().signing();
+    assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
+}
+
 #[cfg(unix)]
 #[test]
 fn a_vote_that_follows_the_deletion_of_its_history_survives_a_crash_d_32() {
