@@ -171,7 +171,7 @@ fn what_was_in_a_block_before_sealing_cannot_be_listed_e_5() {
 }
 
 /// Returns the fourth validator's bond, made from the large coin of owner 0.
-fn bonding(chain: &Chain) -> Transaction {
+pub fn bonding(chain: &Chain) -> Transaction {
     let newcomer = validator_key(VALIDATORS);
     chain.sign(&[chain.bond(VALIDATORS)], &[bond(0, newcomer.public(), 2 * BOND - FEE)], &[&key(0), &newcomer])
 }

@@ -1,6 +1,7 @@
 //! Tests of light clients on a chain with changing validators (T-1, T-5, T-6).
 
-use crate::ledger::support::{BOND, Chain, FEE, VALIDATORS, bond, key, seals, short_epochs, unbonding, validator_key};
+use crate::ledger::epochs::bonding;
+use crate::ledger::support::{BOND, Chain, FEE, VALIDATORS, key, seals, short_epochs, unbonding, validator_key};
 use std::sync::Arc;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitError, CommitSignature, Header};
 use timecoin_protocol::finality::{Certificate, CertificateError};
@@ -94,17 +95,11 @@ fn leave(chain: &Chain, n: u8) -> Transaction {
     chain.sign(&[chain.bond(n)], &[output], &[&key(100 + n)])
 }
 
-/// Bonds for a fourth validator.
-fn join(chain: &Chain) -> Transaction {
-    let newcomer = validator_key(VALIDATORS);
-    chain.sign(&[chain.bond(VALIDATORS)], &[bond(0, newcomer.public(), 2 * BOND - FEE)], &[&key(0), &newcomer])
-}
-
 /// Returns three epochs. From the third on, the `leavers` are gone and a new validator has joined.
 pub fn changing(leavers: &[u8]) -> History {
     let mut history = History::new();
     let mut transactions: Vec<_> = leavers.iter().map(|n| leave(&history.chain, *n)).collect();
-    transactions.push(join(&history.chain));
+    transactions.push(bonding(&history.chain));
     history.epoch(&transactions);
     history.epoch(&[]);
     history.epoch(&[]);
