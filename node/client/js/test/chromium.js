@@ -14,7 +14,9 @@ export function chromium(profile = directory()) {
     "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     `--user-data-dir=${profile}`,
   ];
-  const program = start("chromium", flags, { stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"] });
+  const program = start("chromium", flags, { stdio: ["ignore", "ignore", "pipe", "pipe", "pipe"] });
+  // Child processes outlive a killed browser, and write into its profile. They inherit this pipe, so `kill` awaits them.
+  program.child.stderr.resume();
   const [, , , input, output] = program.child.stdio;
   const [waiting, listeners] = [new Map(), new Map()];
   let [count, rest] = [0, ""];
