@@ -20,7 +20,7 @@ test("a call fails at its deadline, when its tab crashes, and when the browser e
   await Promise.all([assert.rejects(other.run(never), /the browser has ended/), browser.kill()]);
 });
 
-// Regression test: they still wrote into the profile while it was removed, which failed a run whose tests had passed.
+// Regression test: child processes wrote into the profile during its removal, which then failed with ENOTEMPTY.
 test("killing the browser waits for its child processes", { skip: process.platform !== "linux" }, async () => {
   const profile = directory();
   const usesProfile = (pid) => {
