@@ -186,7 +186,7 @@ groups:
         labels: { severity: critical, damaged: files }
         annotations:
           summary: Files of {{ $labels.instance }} were moved, replaced or deleted while it runs
-          description: Do not restart the node yet, since it may hold the only copy. `timed healthcheck --verbose` names the files and the remedy.
+          description: Before you restart the node, read `timed healthcheck --verbose`, which names the files and the remedy.
 
       - alert: DiskFull
         expr: >-

@@ -46,6 +46,12 @@ impl Failure {
         }
     }
 
+    /// Reports a loss of files in place of any earlier reason, which may say that nothing is lost.
+    pub(crate) fn report_loss(&self, text: String) {
+        self.0.send_replace(Some(Reason { text: text.clone(), exit: Exit::Database }));
+        tracing::error!(reason = text, "the node must stop");
+    }
+
     /// Returns the reason, if there is one.
     #[must_use]
     pub fn reason(&self) -> Option<Reason> {

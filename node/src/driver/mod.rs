@@ -91,7 +91,7 @@ use crate::bounds::{DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTE
 use crate::clock::Clock;
 use crate::exit::Exit;
 use crate::platform::{BEHIND_CONSENSUS, lower_priority};
-use crate::store::StoreFile;
+use crate::store::{StoreFile, WatchedFiles, forget_rescued};
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes, Limits};
 use crate::verify::{DriverInput, VerifierOutputs};
@@ -207,11 +207,18 @@ impl Driver {
         let inbox = Inbox { queue: &queue, verifier: &verifier };
         let mut event_loop = EventLoop::new(decider, inbox, &view, &handler, clock);
         let mut publisher = Publisher::new(handler, Arc::clone(&queue), clock, event_loop.summary.clone());
-        publisher.write(&mut writer, event_loop.start()?)?;
-        event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
-        run_stages(inbox, &mut event_loop, &mut writer, publisher)?;
+        let run = || {
+            publisher.write(&mut writer, event_loop.start()?)?;
+            event_loop.decider.engine.delegate_blocks(EXECUTOR_TRANSACTIONS_MIN);
+            run_stages(inbox, &mut event_loop, &mut writer, publisher)
+        };
+        let result = run();
+        // Whatever ends the node, closing a deleted file would destroy it. Its loss may also have caused the error.
+        WatchedFiles::check(&view.chain, &mut writer.journal).map_err(TurnError::from)?;
+        result?;
         local_payments::save(view.chain.dir(), &event_loop.decider.engine.local_payments());
-        Ok(event_loop.decider.close(writer).map_err(TurnError::from)?)
+        event_loop.decider.close(writer).map_err(TurnError::from)?;
+        Ok(view.chain.dir().map_or(Ok(()), forget_rescued).map_err(TurnError::from)?)
     }
 }
 

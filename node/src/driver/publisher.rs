@@ -10,7 +10,7 @@ use super::stages::{PendingTurns, Writer};
 use super::summary::Summary;
 use crate::clock::{Clock, date};
 use crate::network::GossipId;
-use crate::store::StoreError;
+use crate::store::WatchedFiles;
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes};
 use crate::verify::{Admission, DriverInput};
@@ -23,8 +23,8 @@ use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::wire::Vote;
 use tokio::sync::oneshot;
 
-/// Interval between looks for the files of a node that has paused.
-const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval between looks for the node's files while it writes no block (D-32).
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A result of the driver that must wait for its turn's records, like an effect.
 #[derive(Debug)]
@@ -53,16 +53,28 @@ pub(crate) struct Publisher {
     body_requests: BodyRequests,
     /// Whether the hold of the engine has been reported.
     is_holding: bool,
+    files_due: Instant,
 }
 
 impl Publisher {
     pub fn new(handler: EffectHandler, queue: Arc<Lanes<DriverInput>>, clock: Clock, summary: Summary) -> Self {
-        Self { handler, queue, clock, summary, body_requests: BodyRequests::default(), is_holding: false }
+        Self {
+            handler,
+            queue,
+            clock,
+            summary,
+            body_requests: BodyRequests::default(),
+            is_holding: false,
+            files_due: Instant::now(),
+        }
     }
 
     /// Writes and releases all turns, until their sender is gone.
     pub fn run(mut self, writer: &mut Writer, turns: Receiver<PendingTurns<Note>>) -> Result<(), DriverError> {
         loop {
+            if self.files_due <= Instant::now() {
+                self.check_files(writer)?;
+            }
             match turns.recv_timeout(self.time_until_due()) {
                 Ok(first) => self.write(writer, first.grouped(turns.try_iter()))?,
                 Err(RecvTimeoutError::Timeout) => self.perform(Vec::new()),
@@ -71,38 +83,26 @@ impl Publisher {
         }
     }
 
-    /// Returns the time until gossip, statuses or requests are due.
+    /// Returns the time until gossip, statuses, requests or a look for the files are due.
     fn time_until_due(&self) -> Duration {
         let deadline = self.handler.deadline().into_iter().chain(self.body_requests.deadline()).min();
-        deadline.map_or(Duration::MAX, |at| self.clock.instant(at).saturating_duration_since(Instant::now()))
+        let due = deadline.map_or(self.files_due, |at| self.clock.instant(at).min(self.files_due));
+        due.saturating_duration_since(Instant::now())
     }
 
     pub fn write(&mut self, writer: &mut Writer, pending: PendingTurns<Note>) -> Result<(), DriverError> {
-        if let Some(files) = self.handler.view.chain.files().filter(|_| pending.has_blocks()) {
-            files.check_data();
+        if pending.has_blocks() {
+            // A write would hide that its file was overwritten. The look after it notes the new progress.
+            self.check_files(writer)?;
+            self.files_due = Instant::now();
         }
-        self.await_files()?;
         let (effects, notes) = self.persist(writer, pending)?;
-        // The sync may have found that the vote history is deleted, and cannot be rescued.
-        self.await_files()?;
         self.release(effects, notes)
     }
 
-    /// Waits while a restart would not find the node's files (D-32). Fails if the node is stopped meanwhile.
-    fn await_files(&self) -> Result<(), TurnError> {
-        let chain = &self.handler.view.chain;
-        while let Some((files, dir)) = chain.files().filter(|files| files.is_paused()).zip(chain.dir()) {
-            std::thread::sleep(PAUSE_CHECK_INTERVAL);
-            files.check();
-            if files.is_paused() && self.queue.is_closed() {
-                let source = std::io::Error::other(
-                    "it was stopped while it had paused for them. If you have run the remedy above, just start it. \
-                     Otherwise move back what was moved; what was deleted is lost now",
-                );
-                return Err(StoreError::Io { what: "write to the files of", path: dir.to_owned(), source }.into());
-            }
-        }
-        Ok(())
+    fn check_files(&mut self, writer: &mut Writer) -> Result<(), TurnError> {
+        self.files_due = Instant::now() + FILE_CHECK_INTERVAL;
+        Ok(WatchedFiles::check(&self.handler.view.chain, &mut writer.journal)?)
     }
 
     /// Makes turns durable, and returns what had to wait for that.

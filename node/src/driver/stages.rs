@@ -7,7 +7,7 @@ use super::consensus::TurnError;
 use crate::bounds::{COMPACT_BLOCKS, COMPACT_BYTES};
 use crate::store::{Changes, FrozenLedger, JournalFile, LedgerPublisher, LedgerStore, StoreError};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use timecoin_protocol::engine::{BlockJob, Effect, Engine, Executed, Input, Record, Time, Turn};
 use timecoin_protocol::ledger::Unavailable;
 
@@ -74,8 +74,6 @@ pub struct Decider {
     compacted_at: u64,
     /// Bytes that the writer has added to the log since then. After a start, the whole log counts.
     log_growth: Arc<AtomicU64>,
-    /// Whether another program has overwritten the log since then (D-32).
-    is_log_overwritten: Arc<AtomicBool>,
 }
 
 /// The journal, and the publisher of its blocks.
@@ -89,9 +87,8 @@ pub struct Writer {
 /// Creates both stages for an engine that has replayed `journal`.
 pub(super) fn new(engine: Engine<LedgerStore>, journal: JournalFile) -> (Decider, Writer) {
     let log_growth = Arc::new(AtomicU64::new(journal.bytes()));
-    let is_log_overwritten = journal.overwritten_flag();
     let writer = Writer { ledger: engine.ledger().publisher(), journal, log_growth: Arc::clone(&log_growth) };
-    (Decider { compacted_at: engine.chain_state().height.0, engine, log_growth, is_log_overwritten }, writer)
+    (Decider { compacted_at: engine.chain_state().height.0, engine, log_growth }, writer)
 }
 
 /// Returns why an engine could not read the ledger.
@@ -158,7 +155,7 @@ impl Decider {
 
     pub(super) fn is_compaction_due(&self) -> bool {
         let (bytes, blocks) = self.since_compaction();
-        blocks >= COMPACT_BLOCKS || bytes >= COMPACT_BYTES || self.is_log_overwritten.load(Ordering::Relaxed)
+        blocks >= COMPACT_BLOCKS || bytes >= COMPACT_BYTES
     }
 
     /// Returns an empty turn that compacts the log (D-4).
@@ -167,9 +164,6 @@ impl Decider {
         self.log_growth.store(0, Ordering::Relaxed);
         // A vote history that is ahead of the chain stays untouched (D-16).
         let live = self.engine.awaited_tip().is_none().then(|| self.engine.live_records());
-        if live.is_some() {
-            self.is_log_overwritten.store(false, Ordering::Relaxed);
-        }
         PendingTurns { turn: Turn::default(), blocks: Vec::new(), live, notes: Vec::new() }
     }
 

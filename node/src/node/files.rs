@@ -1,10 +1,11 @@
 //! Watches the node's files for `mv`, `rm` and `cp` (`STORE.md` D-32).
 //!
-//! The store checks its own files whenever it writes them. This task covers a node that writes nothing, and the files
-//! that only a start reads: the loss of a key would otherwise show at the next restart, when it is too late.
+//! The writer checks the files that it has open. This task covers older segments, and the files that only a start
+//! reads: the loss of a key would otherwise show at the next restart, when it is too late.
 
 use crate::bounds::DISK_CHECK_INTERVAL_MS;
 use crate::config::read_genesis;
+use crate::platform::anchored;
 use crate::store::{LAST_SIGNED_FILE, LOCK_FILE, SegmentListing};
 use crate::view::View;
 use crate::wallet::read_key;
@@ -105,7 +106,7 @@ impl FileMonitor {
         files
             .extend(view.chain.dir().iter().flat_map(|dir| RECREATED.map(|name| (dir.join(name), Purpose::Recreated))));
         let needed = files.into_iter().map(|(path, purpose)| Needed {
-            path: std::path::absolute(&path).unwrap_or(path),
+            path: anchored(&path),
             purpose,
             stamp: None,
             warning: None,
@@ -127,14 +128,10 @@ impl FileMonitor {
 
     fn checked(mut self) -> Self {
         let view = &self.view;
-        let Some(files) = view.chain.files() else { return self };
-        files.check();
+        view.chain.check_segments(&mut self.segments);
         // If the whole directory is gone, its lesser files would bury the remedy.
-        let is_paused = files.is_paused();
-        if !is_paused {
-            view.chain.check_segments(&mut self.segments);
-        }
-        let is_due = |file: &&mut Needed| !is_paused || !matches!(file.purpose, Purpose::Cookie | Purpose::Recreated);
+        let has_data = view.chain.dir().is_some_and(Path::exists);
+        let is_due = |file: &&mut Needed| has_data || !matches!(file.purpose, Purpose::Cookie | Purpose::Recreated);
         self.needed.iter_mut().filter(is_due).for_each(|file| file.check(view));
         let needed = self.needed.iter().filter(|file| file.purpose != Purpose::Recreated);
         view.disks.missing_files.store(Arc::new(needed.filter_map(|file| file.warning.clone()).collect()));

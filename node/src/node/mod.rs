@@ -214,7 +214,7 @@ pub struct Node {
     pub metrics: Option<SocketAddr>,
     /// Address of the block explorer.
     pub web: Option<SocketAddr>,
-    failure: Failure,
+    pub(crate) failure: Failure,
     stop_requests: CancellationToken,
     fetched: CancellationToken,
     running: Running,

@@ -7,15 +7,16 @@ use super::{Node, NodeBuilder, NodeOptions, Running, StartError, disk, first_sta
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
 use crate::driver::blocks::BlockServer;
-use crate::driver::consensus::Consensus;
+use crate::driver::consensus::{Consensus, TurnError};
 use crate::driver::effects::{Callers, EffectHandler};
 use crate::driver::intake::Intake;
 use crate::driver::tags::PeerTags;
-use crate::driver::{self, Driver, Outbox, Rebroadcast, RecoveryQuota, ViewWriter};
+use crate::driver::{self, Driver, DriverError, Outbox, Rebroadcast, RecoveryQuota, ViewWriter};
 use crate::failure::Failure;
 use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
 use crate::network::{self, Control, Counters, Network, Port};
+use crate::platform::anchored;
 use crate::rpc::{self, Calls, Passwords, PublicOptions};
 use crate::store::{
     ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
@@ -72,7 +73,14 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let clock = Clock::start();
     let has_own_swarm = port.is_none();
     let check = move || first_start::check(&builder, has_own_swarm, clock.now().millis()).map(|()| builder);
-    let NodeBuilder { options, watched, passwords, public_rpc, mut sources, .. } = blocking(check).await?;
+    let NodeBuilder { mut options, watched, passwords, public_rpc, mut sources, .. } = blocking(check).await?;
+    // The directory from which the node was started may move.
+    for path in [&mut options.data_dir, &mut options.history_file]
+        .into_iter()
+        .filter(|path| path.iter().any(|part| part == ".."))
+    {
+        *path = anchored(path);
+    }
     let (consensus, chain) = open(&options, clock.now()).await?;
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
     let view = Arc::new(wiring.connect(View::new(
@@ -181,9 +189,6 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
         })?;
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
             Store::open_with(&dir, &config.genesis, history.as_ref())?;
-        if let Some(files) = reader.files() {
-            files.watch_data(&dir);
-        }
         config.past = past;
         let genesis = Arc::clone(&config.genesis);
         let mut engine = Engine::new(config, state, last_commit, ledger);
@@ -362,7 +367,12 @@ impl Core {
                     if error.is_ledger_damage() {
                         suspect_ledger(&dir);
                     }
-                    failure.report_as(error.exit(), error.to_string());
+                    match error {
+                        DriverError::Turn(TurnError::Store(error)) if error.is_loss() => {
+                            failure.report_loss(error.to_string())
+                        }
+                        error => failure.report_as(error.exit(), error.to_string()),
+                    }
                 }
             });
             // The driver is gone, so unblock everything that waits on its queue.

@@ -15,8 +15,8 @@ pub use descriptors::has_free_descriptors;
 pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
-    create_link, create_private_file, descriptor_path, disable_huge_pages, file_id, is_same_disk, make_public,
-    notify_service, open_files_max, ownership, processor_waits, reuse_address, thread_cpu_time,
+    create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, make_public, notify_service,
+    open_files_max, ownership, present_name, processor_waits, reuse_address, thread_cpu_time,
 };
 
 use std::fmt;
@@ -78,6 +78,22 @@ pub(crate) struct Ownership {
 /// Returns `path` with `suffix` appended to its name. `Path::with_extension` would replace an extension.
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     [path.as_os_str(), suffix.as_ref()].into_iter().collect::<std::ffi::OsString>().into()
+}
+
+/// Returns `path` as an absolute one without `..`, which would break with the directory that it leaves. Later links stay.
+pub(crate) fn anchored(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let resolve =
+        |start: &Path| Some(start.canonicalize().ok()?.iter().chain(path.strip_prefix(start).ok()?).collect());
+    path.ancestors().find(|start| start.ends_with("..")).and_then(resolve).unwrap_or(path)
+}
+
+/// Returns the name to which `path` is a link, or `path`. That name need not exist.
+pub(crate) fn link_end(path: &Path) -> PathBuf {
+    /// The limit of Linux, which ends a loop.
+    const LINKS_MAX: usize = 40;
+    let next = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
+    std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).last().unwrap_or_default()
 }
 
 /// Lowers the current thread's priority to `niceness` (0 to 19). Does nothing outside Linux, where

@@ -16,7 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Creates a file that only its owner can read. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(0o600).open(path)
+    File::options().read(true).write(true).create_new(true).mode(0o600).open(path)
 }
 
 /// Creates a symbolic link to an existing file or directory.
@@ -51,10 +51,9 @@ pub(crate) fn file_id(file: &Metadata) -> Option<(u64, u64)> {
     (file.nlink() > 0).then(|| (file.dev(), file.ino()))
 }
 
-/// Returns a link to an open file that other processes can follow, even once the file is deleted. Only Linux has one.
-pub(crate) fn descriptor_path(file: &File) -> Option<PathBuf> {
-    let process = Path::new("/proc/self").canonicalize().ok()?;
-    Some(process.join("fd").join(file.as_raw_fd().to_string()))
+/// Returns the name of an open file after any renames. Only Linux tells it.
+pub(crate) fn present_name(file: &File) -> Option<PathBuf> {
+    std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()
 }
 
 /// Returns the limit on open files.

@@ -47,7 +47,7 @@ pub(crate) const fn file_id(_file: &Metadata) -> Option<(u64, u64)> {
 }
 
 /// Returns `None`, since open files have no path of their own here.
-pub(crate) const fn descriptor_path(_file: &File) -> Option<PathBuf> {
+pub(crate) const fn present_name(_file: &File) -> Option<PathBuf> {
     None
 }
 

@@ -125,7 +125,8 @@ pub(super) fn create_durably(dir: &Path) -> std::io::Result<()> {
 /// Returns whether `dir` is a data directory. Operators delete lock files after a crash, so any file counts whose
 /// name only a node would choose.
 pub(super) fn has_data(dir: &Path) -> bool {
-    let names = [LOCK_FILE, StoreFile::Blocks.name(), StoreFile::Ledger.name(), "ledger.reserve"];
+    let names =
+        [LOCK_FILE, StoreFile::Blocks.name(), StoreFile::Ledger.name(), "ledger.reserve", super::RESCUED_BLOCKS];
     names.iter().any(|name| !is_missing(&dir.join(name)))
         || super::segment_files(dir).is_ok_and(|segments| !segments.is_empty())
         || super::snapshots::retained::files_in(dir).next().is_some()
@@ -183,7 +184,8 @@ fn check_access(dir: &Path) -> Result<(), StoreError> {
 
 /// Refuses dangling links. A disk that is not mounted does not mean that its files are lost.
 pub(super) fn check_links(dir: &Path) -> Result<(), StoreError> {
-    for path in STORE_FILES.map(|file| dir.join(file.name())).into_iter().filter(|path| path.is_symlink()) {
+    let needs_target = |path: &PathBuf| path.is_symlink() && !super::rescued::copy_of(path).exists();
+    for path in STORE_FILES.map(|file| dir.join(file.name())).into_iter().filter(needs_target) {
         path.metadata().map_err(failed("open", &path))?;
     }
     let folder = dir.join(super::SEGMENT_FOLDER);

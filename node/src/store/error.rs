@@ -14,6 +14,8 @@ use timecoin_protocol::validator::Height;
 
 /// The operation in the error about a damaged block.
 const READ_BLOCK: &str = "read a block from";
+/// The operation in the error about files that a running node has lost.
+const RUN_ON: &str = "run on with";
 
 /// A storage error.
 #[derive(Debug, thiserror::Error)]
@@ -266,6 +268,16 @@ impl StoreError {
         Self::Io { what: READ_BLOCK, path: name.into(), source: io::Error::new(ErrorKind::InvalidData, text) }
     }
 
+    /// Returns the error about files that were deleted or overwritten under a running node (D-32).
+    pub(super) fn lost(path: impl Into<PathBuf>, text: String) -> Self {
+        Self::Io { what: RUN_ON, path: path.into(), source: io::Error::other(text) }
+    }
+
+    /// Returns whether this error comes from [`lost`](Self::lost).
+    pub(crate) fn is_loss(&self) -> bool {
+        matches!(self, Self::Io { what: RUN_ON, .. })
+    }
+
     /// Returns the fault of one damaged block as that of `all`, with the remedy. Blocks that are
     /// listed for the node to fetch need no repair.
     pub(super) fn among(self, all: &Heights, is_listed: bool) -> Self {
@@ -332,7 +344,8 @@ impl StoreFile {
                 "check the disk, then run `timed db repair`: it keeps the intact blocks, and the node fetches the others"
             }
             Self::History => {
-                "check the disk and validator.history_file, then remove the file that this names: signing is disabled until an \
+                "check the disk and validator.history_file, then remove the file that this names, and any NAME.rescued-N \
+                 beside it: signing is disabled until an \
                  epoch begins in which the key cannot have voted"
             }
             Self::Ledger => {

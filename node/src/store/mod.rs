@@ -40,7 +40,7 @@
 //! | `journal` | the write-ahead log, and the commands for vote histories |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
 //! | `open`, `maintenance` | the start of a node, and `timed db` |
-//! | `watched_files` | files that are moved or deleted while the node runs |
+//! | `watched_files`, `rescued` | files that are moved or deleted while the node runs, and the data that it saves then |
 
 mod block_repair;
 mod blocks;
@@ -60,6 +60,7 @@ mod prune;
 mod reader;
 mod remains;
 mod rename;
+mod rescued;
 mod snapshots;
 mod watched_files;
 
@@ -76,10 +77,10 @@ pub use journal::history::{HistoryAt, HistoryHead, Voted};
 pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
-pub(crate) use journal::history_files::{check_history, newer_history, peek_history};
+pub(crate) use journal::history_files::{check_history, is_older_copy, peek_history};
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
-pub(crate) use journal::{history_disk::rescue_names, last_signed::LAST_SIGNED_FILE};
+pub(crate) use journal::{last_signed::LAST_SIGNED_FILE, open_history::current_history};
 pub use ledger::LedgerStore;
 pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;
@@ -88,9 +89,10 @@ pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
 pub(crate) use maintenance::{Backup, BackupError, back_up};
 pub use maintenance::{FileUse, Maintenance, MaintenanceReport, Remedy, Repair, Statistics, TableUse};
 pub use open::{Disks, Opened, Store};
-pub(crate) use open::{confirm_last_block, is_unused, suspect_ledger};
+pub(crate) use open::{confirm_last_block, is_stale, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
+pub(crate) use rescued::{RESCUED_BLOCKS, forget_rescued};
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};

@@ -59,8 +59,8 @@ impl StoredTransaction {
 /// thread. Each call sees a consistent snapshot of the published blocks.
 #[derive(Debug)]
 pub struct ChainReader {
-    published: Arc<Published>,
-    blocks: Arc<BlockStore>,
+    pub(super) published: Arc<Published>,
+    pub(super) blocks: Arc<BlockStore>,
     lock: Option<Arc<DirectoryLock>>,
     /// It changes only while the node is stopped.
     began_with: Height,

@@ -1,166 +1,165 @@
 //! The files that a running node writes, and whether a restart would find them (`STORE.md` D-32).
 //!
-//! The system lets a process write on into a file that was deleted. Every later block would be lost at the next
-//! start, and with a sole validator for good. Stopping is no better, since that destroys the file. Nor does the
-//! node copy it, as it does with the vote history: a database may be huge, and deleted to make room.
-//!
-//! So the node *pauses*. It keeps the files open and unchanged, and prints the command that saves them.
+//! The system lets a process write on into a file that was deleted, and every later block would be lost at the next
+//! start. So the writer looks at the files around each block, and once a second. A renamed file stays in use. If one
+//! is *lost*, that is deleted, replaced or overwritten, the node [saves what it can](super::rescued), and stops.
 
+use super::blocks::segment::{has_place, is_vacant};
+use super::blocks::{BlockStore, folder::name_of};
 use super::database::LiveFile;
-use super::journal::history_disk::HistoryDisk;
-use super::open_file::{Displacement, OpenFile};
-use super::{StoreFile, segment_files};
+use super::journal::open_history::OpenHistory;
+use super::open_file::{OpenFile, Place};
+use super::{ChainReader, JournalFile, StoreError, StoreFile, rescued};
 use crate::mutex::lock;
-use arc_swap::ArcSwapOption;
+use crate::wallet::directory_of;
+use arc_swap::ArcSwap;
+use redb::backends::FileBackend;
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use timecoin_protocol::validator::Height;
 
 /// Number of the latest segments that are held open. They have all blocks above the ledger's checkpoint.
-const SEGMENTS_HELD: usize = 2;
+pub(super) const SEGMENTS_HELD: usize = 2;
+/// Time after which the files are saved a second time. `rm -r` may have taken further ones, or the first copies.
+const SETTLING_TIME: Duration = Duration::from_millis(500);
 
-/// The files of one data directory, and its vote history.
+/// The databases and the latest segments of a data directory.
 #[derive(Debug, Default)]
 pub(crate) struct WatchedFiles {
-    /// Weak, so that the history's lock ends with the journal.
-    history: OnceLock<Weak<HistoryDisk>>,
-    /// `None` until a node runs on the directory. Maintenance replaces files on purpose.
-    data: Mutex<Option<Data>>,
-    data_warning: ArcSwapOption<String>,
+    /// Locked during a look, which may hang. So readers get the findings from the other fields.
+    held: Mutex<BTreeMap<PathBuf, Held>>,
+    /// The findings of the last look, also about the vote history, each with its remedy.
+    pub warnings: ArcSwap<Vec<String>>,
+    is_lost: AtomicBool,
 }
 
 #[derive(Debug)]
-struct Data {
-    databases: Vec<Database>,
-    segments: BTreeMap<PathBuf, OpenFile>,
+pub(super) struct Held {
+    pub open: OpenFile,
+    pub content: Content,
+    pub is_overwritten: bool,
 }
 
+/// A file with its progress at the last look. `cp` of a backup keeps the inode, but undoes that progress.
 #[derive(Debug)]
-struct Database {
-    open: OpenFile,
-    content: LiveFile,
-    /// The file's last commit at the previous check. `cp` of a backup keeps the inode, but sets this number back.
-    last_commit: Option<u64>,
-    was_overwritten: bool,
+pub(super) enum Content {
+    Database { file: StoreFile, disk: LiveFile, last_commit: Option<u64> },
+    Segment { number: u64, disk: FileBackend, last_block: Option<Height> },
 }
 
-impl Database {
-    fn hold(file: StoreFile, dir: &Path) -> Option<Self> {
-        let content = LiveFile::open(file, dir).ok()?;
-        let last_commit = content.last_commit();
-        Some(Self { open: hold(&dir.join(file.name()))?, content, last_commit, was_overwritten: false })
+impl Held {
+    /// Returns a warning if the file was renamed, and the mishap as an error if it is lost.
+    fn look(&mut self, blocks: &BlockStore) -> Result<Option<String>, String> {
+        self.is_overwritten |= match &mut self.content {
+            Content::Database { disk, last_commit, .. } => {
+                let found = disk.last_commit().or(*last_commit);
+                found < std::mem::replace(last_commit, found)
+            }
+            Content::Segment { number, disk, last_block } => {
+                let found = blocks.end_of(*number).filter(|end| has_place(disk, *end));
+                std::mem::replace(last_block, found)
+                    .is_some_and(|before| found != Some(before) && is_vacant(disk, before))
+            }
+        };
+        let path = self.open.path.display();
+        match self.open.place() {
+            _ if self.is_overwritten => Err(format!("{path} was overwritten or emptied")),
+            Place::Elsewhere(name) if !self.open.path.exists() => Ok(Some(self.open.moved_to(&name))),
+            Place::AtPath => Ok(None),
+            _ if self.open.has_name(&self.open.path) => Ok(None), // moved back just now
+            _ => Err(format!("{path} was deleted, replaced or moved to another disk")),
+        }
     }
-
-    /// Returns a warning once the file has been emptied, or overwritten with an older copy.
-    fn check_content(&mut self) -> Option<String> {
-        let found = self.content.last_commit().or(self.last_commit);
-        self.was_overwritten |= found < self.last_commit;
-        self.last_commit = found;
-        self.was_overwritten.then(|| {
-            format!(
-                "{} was overwritten or emptied, and its content cannot be saved. The node has paused. Stop it, run \
-                 `timed db repair`, and start it: blocks that no peer and no backup has are lost",
-                self.open.path().display()
-            )
-        })
-    }
-}
-
-fn hold(path: &Path) -> Option<OpenFile> {
-    OpenFile::new(File::open(path).ok()?, path).ok()
 }
 
 impl WatchedFiles {
-    pub(super) fn watch_history(&self, history: &Arc<HistoryDisk>) {
-        self.history.get_or_init(|| Arc::downgrade(history));
+    pub(super) fn watch_database(&self, file: StoreFile, dir: &Path) -> Result<(), StoreError> {
+        let (path, disk) = (dir.join(file.name()), LiveFile::open(file, dir)?);
+        let open = OpenFile::new(File::open(&path).map_err(|error| file.failed(error))?, &path, &path);
+        let content = Content::Database { file, last_commit: disk.last_commit(), disk };
+        lock(&self.held).insert(path, Held { open, content, is_overwritten: false });
+        Ok(())
     }
 
-    pub(super) fn history(&self) -> Option<Arc<HistoryDisk>> {
-        self.history.get()?.upgrade()
-    }
-
-    /// Begins to watch the databases and the latest segments in `dir`.
-    pub(crate) fn watch_data(&self, dir: &Path) {
-        let databases = [StoreFile::Blocks, StoreFile::Ledger].map(|file| Database::hold(file, dir));
-        let databases = databases.into_iter().flatten().collect();
-        *lock(&self.data) = Some(Data { databases, segments: BTreeMap::new() });
-        let segments = segment_files(dir).unwrap_or_default();
-        segments.iter().rev().take(SEGMENTS_HELD).for_each(|path| self.watch_segment(path));
-    }
-
-    /// Watches a segment if it is among the latest.
-    pub(super) fn watch_segment(&self, path: &Path) {
-        if let Some(Data { segments, .. }) = &mut *lock(&self.data) {
-            segments.extend(hold(path).map(|file| (path.to_owned(), file)));
-            if segments.len() > SEGMENTS_HELD {
-                segments.pop_first();
-            }
+    /// Watches a segment if it is among the latest. A lost file of that name stays, so that it is still saved.
+    pub(super) fn watch_segment(&self, number: u64, dir: &Path) -> io::Result<()> {
+        let path = dir.join(name_of(number));
+        let name = self.find_segment(&path);
+        let open = OpenFile::new(File::open(&name)?, &path, &name);
+        let disk = FileBackend::new(open.file.try_clone()?).map_err(io::Error::other)?;
+        let content = Content::Segment { number, disk, last_block: None };
+        let mut held = lock(&self.held);
+        held.entry(path).or_insert(Held { open, content, is_overwritten: false });
+        let segments = held.iter().filter(|(_, held)| matches!(held.content, Content::Segment { .. }));
+        if let Some(oldest) = segments.map(|(path, _)| path.clone()).nth_back(SEGMENTS_HELD) {
+            held.remove(&oldest);
         }
+        Ok(())
     }
 
     /// Lets go of a segment that the node is about to delete.
     pub(super) fn forget_segment(&self, path: &Path) {
-        if let Some(data) = &mut *lock(&self.data) {
-            data.segments.remove(path);
-        }
+        lock(&self.held).remove(path);
     }
 
-    /// Looks for all files, and logs any change.
-    pub(crate) fn check(&self) {
-        if let Some(history) = self.history() {
-            history.check();
-        }
-        self.check_data();
-    }
-
-    /// Looks for the databases and segments. Returns whether they are in place.
-    pub(crate) fn check_data(&self) -> bool {
-        let Some(Data { databases, segments }) = &mut *lock(&self.data) else { return true };
-        let overwritten = databases.iter_mut().find_map(Database::check_content);
-        let files = databases.iter().map(|database| &database.open).chain(segments.values());
-        let mut found: Vec<_> = files.filter_map(OpenFile::displacement).collect();
-        found.dedup(); // the files of a directory that was moved
-        let warning = (!found.is_empty()).then(|| warning_of(&found)).or(overwritten);
-        if warning.as_ref() != self.data_warning.load().as_deref() {
-            match &warning {
-                Some(warning) => tracing::error!("{warning}"),
-                None => tracing::info!("the data is in its place again"),
+    /// Returns the present name of the segment that belongs at `path`, so that a renamed folder stays whole.
+    pub(super) fn find_segment(&self, path: &Path) -> PathBuf {
+        let renamed = |(own, held): (&PathBuf, &Held)| match held.open.place() {
+            Place::Elsewhere(name) if own == path => Some(name),
+            Place::Elsewhere(name) if !directory_of(own).exists() => {
+                Some(directory_of(&name).join(path.strip_prefix(directory_of(own)).ok()?))
             }
-            self.data_warning.store(warning.map(Arc::new));
+            _ => None,
+        };
+        let found = if path.exists() { None } else { lock(&self.held).iter().find_map(renamed) };
+        found.unwrap_or_else(|| path.to_owned())
+    }
+
+    /// Returns whether the node is stopping because a file is lost. Never blocks.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Relaxed)
+    }
+
+    /// Looks for all files of `chain`, and logs any change. If one is lost, it saves what it can, and fails once.
+    pub(crate) fn check(chain: &ChainReader, journal: &mut JournalFile) -> Result<(), StoreError> {
+        let Some((files, dir)) = chain.files().filter(|files| !files.is_lost()).zip(chain.dir()) else { return Ok(()) };
+        let of_history = journal.secure();
+        let mut held = lock(&files.held);
+        let found: Result<Vec<_>, _> = held.values_mut().map(|file| file.look(&chain.blocks)).collect();
+        let mishap = match found {
+            Ok(moved) => {
+                return of_history.map(|warning| files.show(warning.into_iter().chain(moved.into_iter().flatten())));
+            }
+            Err(mishap) => mishap,
+        };
+        journal.history.iter_mut().for_each(OpenHistory::set_aside);
+        files.is_lost.store(true, Ordering::Relaxed);
+        files.show([format!(
+            "{mishap}. The node saves what it can, and stops. If it is killed first, blocks may be lost"
+        )]);
+        let mut save = || {
+            let of_history = journal.secure().err().map(|error| error.to_string());
+            let mishaps: Vec<_> = held.values_mut().filter_map(|file| file.look(&chain.blocks).err()).collect();
+            let saved = rescued::save(chain, dir, held.values());
+            of_history.into_iter().chain(mishaps).chain([saved]).collect::<Vec<_>>().join("; ")
+        };
+        save();
+        std::thread::sleep(SETTLING_TIME);
+        Err(StoreError::lost(dir, save()))
+    }
+
+    fn show(&self, warnings: impl IntoIterator<Item = String>) {
+        let mut warnings = Vec::from_iter(warnings);
+        warnings.dedup(); // the files of a directory that was moved
+        let before = self.warnings.swap(Arc::new(warnings.clone()));
+        warnings.iter().filter(|warning| !before.contains(warning)).for_each(|warning| tracing::error!("{warning}"));
+        if warnings.is_empty() && !before.is_empty() {
+            tracing::info!("the node's files are in their places again");
         }
-        self.data_warning.load().is_none()
     }
-
-    /// Returns whether the last check has found that the node must not write or sign. Never blocks.
-    pub(crate) fn is_paused(&self) -> bool {
-        let is_unsaved = |history: Arc<HistoryDisk>| history.is_unsaved.load(Ordering::Acquire);
-        self.data_warning.load().is_some() || self.history().is_some_and(is_unsaved)
-    }
-
-    /// Returns the findings of the last check, each with its remedy. Never blocks.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        let of_history = self.history().and_then(|history| history.warning.load_full());
-        self.data_warning.load_full().into_iter().chain(of_history).map(Arc::unwrap_or_clone)
-    }
-}
-
-fn warning_of(found: &[Displacement]) -> String {
-    let mishaps = found.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-    let commands = found.iter().map(Displacement::remedy).collect::<Option<Vec<_>>>().map(|all| all.join(" && "));
-    let is_deleted = found.iter().any(|one| matches!(one, Displacement::Deleted { .. }));
-    let remedy = match commands {
-        Some(commands) if is_deleted => format!(
-            "It holds the only current copy, so before you stop it, run `{commands}` as the node's user. If you have \
-             moved a directory, bring its other files back with `cp -an`, which overwrites nothing. Then restart the \
-             node; this message stays until then. Older files of blocks/ are not open: blocks that no peer and no \
-             backup has are lost"
-        ),
-        Some(commands) => format!("Run `{commands}`, and it resumes"),
-        None => "Move back what you have moved. If the node does not resume, restart it: blocks that no peer and no \
-                 backup has are lost"
-            .to_owned(),
-    };
-    format!("{mishaps}. The node has paused, because a restart would not find what it writes. {remedy}")
 }

@@ -339,8 +339,7 @@ impl View {
         if self.disks.is_any_hung() {
             return Some("its disk hangs; `timed healthcheck` names it");
         }
-        let is_paused = self.chain.files()?.is_paused();
-        is_paused.then_some("its files were moved or deleted; read `timed healthcheck` before you stop it")
+        self.chain.files()?.is_lost().then_some("it is stopping, because its files were deleted or overwritten")
     }
 
     /// Returns the time on a clock that never goes back.

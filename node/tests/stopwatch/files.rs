@@ -21,10 +21,12 @@ struct Operator {
 
 fn start(network: &NetworkDirectory, peer: Option<&Node>) -> Node {
     let mut timed = command(env!("CARGO_BIN_EXE_timed"));
-    timed.args(["--json", "run", "--config=node-1/config.toml", "--listen=/ip4/127.0.0.1/udp/0/quic-v1"]);
+    timed.args(["--json", "run", "--config=../node-1/config.toml", "--listen=/ip4/127.0.0.1/udp/0/quic-v1"]);
     timed.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
     timed.args(peer.map(|peer| format!("--bootstrap={}", peer.address())));
-    let node = Node::start(timed.current_dir(network.path("")).stderr(File::create(network.path("log")).unwrap()));
+    std::fs::create_dir_all(network.path("release")).unwrap();
+    let node =
+        Node::start(timed.current_dir(network.path("release")).stderr(File::create(network.path("log")).unwrap()));
     node.await_ready();
     node
 }
@@ -60,21 +62,37 @@ impl Operator {
             health.lines().find_map(|line| Some(line.split_once("] files: ")?.1.to_owned())).unwrap_or_default()
         };
         let told = poll(|| {
-            // The node may have looked in the middle of `rm -r`. It looks again four times a second.
             let told = look();
-            std::thread::sleep(Duration::from_millis(600));
             let log = read_to_string(self.network.path("log")).unwrap();
             let is_told = parts.iter().all(|part| told.contains(part) && log.contains(part));
-            if is_told && told == look() { Ok(told) } else { Err(format!("{mishap}: {told}\n{log}")) }
+            if is_told { Ok(told) } else { Err(format!("{mishap}: {told}\n{log}")) }
         });
         assert!(begin.elapsed() < Duration::from_secs(10), "{mishap}: {:?}", begin.elapsed());
         assert!(self.node.get("/metrics").contains("timecoin_health{check=\"files\"} 0\n"));
         told
     }
 
-    /// Runs the first command of a message.
+    /// Causes a mishap at which the node stops itself, and returns its last words.
+    fn cause_stop(&mut self, mishap: &str) -> String {
+        self.shell(mishap).ok();
+        let begin = Instant::now();
+        let log = || read_to_string(self.network.path("log")).unwrap();
+        until("a word about the stop", || log().contains("and stops") || log().contains("must stop"));
+        assert!(begin.elapsed() < Duration::from_secs(10), "{mishap}: {:?}", begin.elapsed());
+        assert_eq!(self.node.process.wait().code(), Some(4), "{mishap}");
+        log().lines().rfind(|line| line.contains("cannot run on")).unwrap().to_owned()
+    }
+
+    /// Starts a node whose history was rescued, and gives that its usual name.
+    fn resume(&mut self) {
+        self.node = start(&self.network, self.others.first());
+        self.follow(&self.cause("true", &["history.rescued-"]));
+        self.await_calm();
+    }
+
+    /// Runs the first command of a message, in the directory from which the node was started.
     fn follow(&self, told: &str) {
-        self.shell(told.split('`').nth(1).unwrap()).ok();
+        self.shell(&format!("cd release; {}", told.split('`').nth(1).unwrap())).ok();
     }
 
     fn assert_status(&self, parts: &[&str]) {
@@ -113,22 +131,52 @@ impl Operator {
 fn lose_data(validators: u8) {
     let mut operator = Operator::of(validators);
     for name in ["/ledger.redb", "/blocks.redb", "/blocks/0000000000.blocks", "/blocks", ""] {
-        for mishap in [MOVE, REPLACE, DELETE] {
-            let path = format!("node-1/data{name}");
-            let what = if mishap == MOVE { "was moved to" } else { "no peer and no backup has are lost" };
-            let told = operator.cause(&format!("F={path}; {mishap}"), &[&path, what, "has paused"]);
-            assert!(!operator.node.is_ready());
-            operator.assert_status(&[&told]);
-            operator.follow(&told);
-            if mishap == MOVE { operator.await_calm() } else { operator.restart() }
+        let path = format!("node-1/data{name}");
+        let told = operator.cause(&format!("F={path}; {MOVE}"), &[&format!("{path} was moved to")]);
+        operator.node.await_blocks(2);
+        operator.assert_status(&[&told]);
+        operator.shell(&format!("mv away {path}")).ok();
+        operator.await_calm();
+        for mishap in [REPLACE, DELETE] {
+            let told = operator.cause_stop(&format!("F={path}; {mishap}"));
+            assert!(told.contains(&path) && told.contains("are lost, unless a peer"), "{told}");
+            operator.resume();
+            operator.restart();
         }
     }
-    operator.follow(&operator.cause("mv node-1 away", &["/node-1 was moved to"]));
+    operator.cause("mv node-1 away", &["/node-1 was moved to"]);
+    operator.node.await_blocks(2);
+    operator.shell("mv away node-1").ok();
     operator.await_calm();
-    // As `mv` to another disk. The node may write its history again before `rm` has ended.
-    operator.follow(&operator.cause("cp -a node-1 moved || true; rm -r node-1 || true", &["`cp -an`"]));
-    // Some versions of `cp -n` fail if they skip a file.
-    operator.shell("cp -an moved/. node-1/ || true").ok();
+    // As `mv` to another disk, and back. The node may save its files before `rm` has ended.
+    operator.cause_stop("cp -a node-1 moved || true; rm -r node-1 || true");
+    operator.shell("cp -a moved/. node-1/").ok();
+    operator.resume();
+    operator.restart();
+    operator.shell("! ls -d node-1/*.rescued* && ! ls -d node-1/data/*.rescued").ok();
+}
+
+/// Regression test: a validator that was started with `--config ../…` halted when its working directory was renamed.
+#[test]
+fn changes_that_leave_the_files_in_place_are_harmless_d_32() {
+    let mut operator = Operator::of(1);
+    let changes = [
+        "mv release release.old",
+        "mkdir attic; mv release.old attic/",
+        "rm -r attic",
+        "cp -al node-1 links || true; rm -r links",
+        "chown -R $(id -u) node-1 || true; touch node-1/*.history node-1/data/*.redb",
+        "cd node-1; mkdir ..v2; cp -p validator.key ..v2/; ln -s ..v2/validator.key new; mv new validator.key",
+    ];
+    for change in changes {
+        operator.shell(change).ok();
+        operator.node.await_blocks(2);
+    }
+    // This warning shows that the keys and older segments were looked at since.
+    let told = operator.cause("mv node-1/node.key away", &["node.key was moved"]);
+    let log = read_to_string(operator.network.path("log")).unwrap();
+    assert!(!told.contains("Also") && log.matches("ERROR").count() == 1, "{log}");
+    operator.shell("mv away node-1/node.key").ok();
     operator.restart();
 }
 
@@ -147,35 +195,30 @@ fn one_of_three_validators_saves_each_file_of_its_data_d_32() {
 fn a_validator_votes_on_whatever_happens_to_its_history_d_32() {
     for validators in [1, 3] {
         let mut operator = Operator::of(validators);
-        for mishap in [MOVE, REPLACE] {
-            let told = operator.cause(&format!("F={HISTORY}; {mishap}"), &["would not find the vote history"]);
+        for mishap in [MOVE, REPLACE, DELETE, "cp $F old; sleep 0.5; cp old $F"] {
+            let mishap = format!("rm -f away; F={HISTORY}; {mishap}");
+            let told = operator.cause(&mishap, &["history.rescued-"]);
             operator.node.await_blocks(2);
             operator.assert_status(&["This node votes", &told]);
             operator.follow(&told);
             operator.await_calm();
-        }
-        for (mishap, what) in [(DELETE, "written it there again"), ("cp $F old; sleep 0.5; cp old $F", "overwritten")] {
-            operator.cause(&format!("F={HISTORY}; {mishap}"), &[what]);
-            operator.node.await_blocks(2);
-            // A clean stop would write the history anyway.
+
+            // The operator reads no warning. A clean stop would write the history anyway.
+            operator.cause(&mishap, &["history.rescued-"]);
             operator.node.process.kill();
-            operator.node = start(&operator.network, operator.others.first());
-            operator.await_calm();
+            operator.resume();
         }
 
-        // The operator reads no warning, and restarts with the stale copy.
         let refused_start =
             "timed --config node-1/config.toml 2>said && exit 1; eval \"$(grep -o '`mv .*`' said | tr -d '`')\"";
-        operator.cause(&format!("F={HISTORY}; {REPLACE}"), &["rescued-1"]);
-        operator.restart_after(refused_start);
-        operator.cause(&format!("mkdir disk; cp -p {HISTORY} disk/votes; rm {HISTORY}"), &["moved to another disk"]);
+        operator.cause(&format!("mkdir disk; cp -p {HISTORY} disk/votes; rm {HISTORY}"), &["history.rescued-"]);
         let configure = r#"sed -i '/^.validator.$/a history_file = "../disk/votes"' node-1/config.toml"#;
-        operator.restart_after(&format!("{configure}; {refused_start}"));
+        operator.restart_after(&format!(
+            "{configure}; timed history export --config node-1/config.toml out && exit 1; {refused_start}"
+        ));
 
-        operator.cause("mv disk gone; touch disk; rm -r gone", &["cannot be written again", "has paused"]);
-        assert!(!operator.node.is_ready());
-        operator.cause("rm disk", &["written it there again"]);
-        operator.restart();
+        let told = operator.cause_stop("mv disk gone; touch disk; rm -r gone");
+        assert!(told.contains("cannot be written again") && told.contains("It is lost"), "{told}");
     }
 }
 
@@ -211,19 +254,17 @@ fn a_backup_that_takes_the_place_of_a_running_validator_is_noticed_d_32() {
     let mut operator = Operator::of(3);
     operator.restart_after("cp -a node-1 backup");
     operator.restart();
-    operator.shell("cp backup/data/blocks/* node-1/data/blocks/").ok();
-    until("the repair", || operator.node.metric("timecoin_mended_blocks_total") > 0);
-    for mishap in ["cp backup/data/ledger.redb node-1/data/", ": >node-1/data/blocks.redb"] {
-        let told = operator.cause(mishap, &["was overwritten or emptied", "has paused"]);
-        operator.node.process.stop("-TERM");
-        operator.follow(&told.replace("repair", "repair --config node-1/config.toml"));
-        operator.node = start(&operator.network, operator.others.first());
-        operator.await_calm();
+    let mishaps = [
+        "cp backup/data/blocks/* node-1/data/blocks/",
+        "cp backup/data/ledger.redb node-1/data/",
+        ": >node-1/data/blocks.redb",
+    ];
+    for mishap in mishaps {
+        let told = operator.cause_stop(mishap);
+        assert!(told.contains("was overwritten or emptied"), "{told}");
+        operator.follow(&told);
+        operator.resume();
     }
-    let told = operator.cause("mv node-1 old; cp -a backup node-1", &["/node-1 was moved to"]);
-    operator.node.process.stop("-TERM");
-    operator.shell("exec timed --config node-1/config.toml").fails_with("is an old copy");
-    operator.follow(&told);
-    operator.node = start(&operator.network, operator.others.first());
-    operator.await_calm();
+    operator.cause_stop("mv node-1 old; cp -a backup node-1");
+    operator.resume();
 }

@@ -9,8 +9,8 @@ use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::store::{
-    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER, Statistics,
-    StoreError, StoreFile, back_up, fullest_disk,
+    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, RESCUED_BLOCKS, Remedy, SEGMENT_FOLDER,
+    Statistics, StoreError, StoreFile, back_up, fullest_disk,
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -166,6 +166,12 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     let MaintenanceReport { sound, faults } =
         maintenance.verify(&genesis, arguments.signatures, &|text| output.detail(text));
+    if config.data_dir.join(RESCUED_BLOCKS).exists() && !faults.is_empty() {
+        output.warn(&completed(
+            &"the node has saved data when it lost files; first put that back with `timed db repair`",
+        ));
+    }
+    super::role::staleness(&config).iter().for_each(|reason| output.warn(reason));
     let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
     parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
@@ -196,6 +202,9 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     let progress = |text: &str| output.detail(text);
     let (mut done, mut to_fetch) = (Vec::new(), Heights::default());
+    done.extend(
+        maintenance.adopt_rescued(&genesis)?.then(|| "the data that the node had saved was put back".to_owned()),
+    );
     let faults = if arguments.delete_blocks {
         maintenance.verify(&genesis, false, &progress).faults
     } else {
@@ -220,6 +229,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
             .inspect_err(|_| saved_text(&maintenance).iter().for_each(|text| output.note(text)))?;
         done.push(text);
     }
+    super::role::staleness(&config).iter().for_each(|reason| output.warn(reason));
     let saved: Vec<_> = maintenance.saved_files().iter().map(|file| file.display().to_string()).collect();
     let value =
         json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "saved": saved, "faults": texts(&left)});

@@ -3,6 +3,7 @@
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, WARN, styled, table};
 use crate::cli::timed::flags::FileFlags;
+use crate::cli::timed::role;
 use crate::clock::{date, date_text};
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
@@ -78,20 +79,23 @@ impl HistoryCommand {
         match self {
             Self::Show(files) => show(files, output),
             Self::Export(Portable { files, file }) => {
-                let (_, at) = find(files)?;
+                let (config, at) = find(files)?;
+                role::staleness(&config).map_or(Ok(()), |reason| Err(Failure::input(reason)))?;
                 let head = export_history(&at, file)?;
                 let text = format!(
                     "the vote history is in {}; the one at {} has ended. Import it on the new machine, and do not copy it",
                     file.display(),
-                    at.path.display()
+                    at.current().path.display()
                 );
                 tell(&at, &head, "exported", &text, output);
                 Ok(Exit::Ok)
             }
             Self::Import(Portable { files, file }) => {
                 let (config, at) = find(files)?;
+                role::check_history(&config)?;
                 let head = import_history(&at, read_genesis(&config.genesis)?.hash(), file)?;
-                let text = format!("the vote history is at {}; {} is removed", at.path.display(), file.display());
+                let text =
+                    format!("the vote history is at {}; {} is removed", at.current().path.display(), file.display());
                 tell(&at, &head, "imported", &text, output);
                 Ok(Exit::Ok)
             }
@@ -100,6 +104,7 @@ impl HistoryCommand {
                 if !never_signed {
                     return Err(Misuse::NotVouched.into());
                 }
+                role::check_history(&config)?;
                 if let Some(warning) = fork_warning(&config, at.key) {
                     output.warn(&warning);
                     if !agrees("Is it certain that the network has no further blocks?") {
@@ -107,8 +112,10 @@ impl HistoryCommand {
                     }
                 }
                 vouch(&at)?;
-                let text = format!("a new vote history is at {}", at.path.display());
-                output.result(&json!({"event": "created", "key": at.key, "file": at.path}), || styled(GOOD, &text));
+                let text = format!("a new vote history is at {}", at.current().path.display());
+                output.result(&json!({"event": "created", "key": at.key, "file": at.current().path}), || {
+                    styled(GOOD, &text)
+                });
                 Ok(Exit::Ok)
             }
         }
@@ -147,7 +154,7 @@ fn tell(at: &HistoryAt, head: &HistoryHead, event: &str, text: &str, output: Out
 fn described(at: &HistoryAt, head: &HistoryHead) -> serde_json::Value {
     json!({
         "key": head.key,
-        "file": at.path,
+        "file": at.current().path,
         "genesis": head.genesis,
         "voted_epoch": head.voted.map(|voted| voted.epoch),
         "voted_height": head.voted.map(|voted| voted.height),
@@ -177,11 +184,12 @@ fn signing_after_start(summary: &HistorySummary) -> (&'static str, Option<String
 }
 
 fn show(files: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (_, at) = find(files)?;
+    let (config, at) = find(files)?;
     let Some(mut summary) = show_history(&at)? else {
         return Err(StoreError::NoHistory { path: at.path }.into());
     };
-    let (word, reason) = signing_after_start(&summary);
+    let (word, reason) =
+        role::staleness(&config).map_or_else(|| signing_after_start(&summary), |reason| ("disabled", Some(reason)));
     if summary.head.is_relaunched() {
         summary.head.voted = None; // it holds a mark in place of votes
     }
@@ -196,7 +204,7 @@ fn show(files: &FileFlags, output: Output) -> Result<Exit, Failure> {
         let row = |what: &str, shown: String| vec![what.to_owned(), shown];
         let rows = [
             row("validator key", head.key.to_string()),
-            row("file", at.path.display().to_string()),
+            row("file", at.current().path.display().to_string()),
             row(
                 "genesis",
                 head.genesis.map_or_else(|| "any, until the first start".to_owned(), |hash| hash.to_string()),

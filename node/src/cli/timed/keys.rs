@@ -7,6 +7,7 @@ use crate::cli::output::{Output, table};
 use crate::config::history_beside;
 use crate::exit::Exit;
 use crate::node::{keypair, random_key};
+use crate::store::current_history;
 use crate::wallet::{PrivateFileError, create_key, read_key};
 use clap::Args;
 use serde_json::json;
@@ -100,7 +101,7 @@ fn create_node_key(file: &Path, key: &SecretKey) -> Result<(), Failure> {
 /// Creates a validator key, unless the vote history of an earlier key is in the way. A new key
 /// beside that history could not start, and would be mistaken for the earlier one.
 fn create_with_history(file: &Path, history: Option<&Path>, key: &SecretKey) -> Result<(), Failure> {
-    let history = history.map_or_else(|| history_beside(file), Path::to_owned);
+    let history = current_history(&history.map_or_else(|| history_beside(file), Path::to_owned));
     if history.exists() {
         return Err(Failure::input(format!(
             "{} is the vote history of an earlier key, so no key was created; restore {} from its backup, or move the \

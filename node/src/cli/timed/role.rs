@@ -6,8 +6,11 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::program::quoted;
-use crate::config::{Effective, NodeConfig, Origin};
-use crate::store::{HistoryHead, StoreFile, confirm_last_block, newer_history, peek_history, rescue_names};
+use crate::config::{Effective, NodeConfig, Origin, read_genesis};
+use crate::platform::anchored;
+use crate::store::{
+    HistoryHead, StoreFile, confirm_last_block, current_history, is_older_copy, is_stale, peek_history,
+};
 use crate::wallet::replace_private;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -76,16 +79,35 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
 /// Refuses an old copy of the vote history while the last run's is at hand (D-32). The start would disable signing,
 /// and so halt a small network.
 pub(super) fn check_history(config: &NodeConfig) -> Result<(), Failure> {
-    let Some(path) = configured_history(config).and_then(|path| path.canonicalize().ok()) else { return Ok(()) };
-    let last = last_history(&config.data_dir).unwrap_or_else(|| path.clone());
-    let others = rescue_names(&path).chain(rescue_names(&last)).chain([last.clone()]);
-    let others = others.filter_map(|other| other.canonicalize().ok()).filter(|other| *other != path);
-    let Some(newer) = newer_history(&path, others) else { return Ok(()) };
+    let files = [configured_history(config), last_history(&config.data_dir)];
+    let [Some(path), Some(newer)] = files.map(|path| current_history(&path?).canonicalize().ok()) else {
+        return Ok(());
+    };
+    if path == newer || !is_older_copy(&path, &newer) {
+        return Ok(());
+    }
     let [path, newer] = [path, newer].map(|path| quoted(&path.to_string_lossy()));
     Err(Failure::input(format!(
         "the vote history {path} is an old copy: the validator has voted on with {newer}. Make sure that no node runs \
          with that file, run `mv {newer} {path}`, and start again"
     )))
+}
+
+/// Returns the reason for which a start would take the vote history for an old copy, if it would. Other commands must
+/// not trust that history either: away from its data directory, nothing would expose it.
+pub(super) fn staleness(config: &NodeConfig) -> Option<String> {
+    if let Err(failure) = check_history(config) {
+        return Some(failure.to_string());
+    }
+    let path = current_history(&configured_history(config)?);
+    let network = peek_history(&path)?.genesis.or_else(|| Some(read_genesis(&config.genesis).ok()?.hash()))?;
+    is_stale(&path, &config.data_dir, network).then(|| {
+        format!(
+            "the vote history {} is an old copy: its data directory has later signatures or blocks. Put the real history in \
+             its place. If that is lost, start the validator without a history, and see \"Signing is disabled\" in RECOVERY.md",
+            path.display()
+        )
+    })
 }
 
 /// Lets a start without a key offer all blocks that the directory's validator has recorded (D-3).
@@ -107,7 +129,7 @@ fn counts(head: &HistoryHead, genesis: &Genesis) -> bool {
 /// Records the role of a node that has started.
 pub(super) fn record(config: &NodeConfig) -> Result<(), Box<dyn std::error::Error>> {
     let history = configured_history(config);
-    let role = Role { dir: config.data_dir.canonicalize()?, history: history.map(std::path::absolute).transpose()? };
+    let role = Role { dir: config.data_dir.canonicalize()?, history: history.as_deref().map(anchored) };
     if Role::of(&role.dir).as_ref() != Some(&role) {
         replace_private(&role.dir.join(FILE), &serde_json::to_vec(&role)?)?;
     }

@@ -118,8 +118,11 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let cause = signals.cause().or(failure.is_none().then_some("the RPC method `stop`"));
     tracing::info!(cause, "stopping");
     notify_service(ServiceState::Stopping);
+    // The stop itself may find that files are lost.
+    let reports = node.failure.clone();
+    let storage_failure = || reports.reason().filter(|reason| reason.exit == Exit::Database).map(Failure::Stopped);
     tokio::select! {
-        clean = node.stop(STOP_GRACE) => match failure {
+        clean = node.stop(STOP_GRACE) => match storage_failure().or(failure) {
             Some(failure) => Err(failure),
             None if clean => Ok(Exit::Ok),
             None => Err(Failure::Unclean { seconds: STOP_GRACE.as_secs() }),

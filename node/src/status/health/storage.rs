@@ -36,11 +36,11 @@ pub(crate) fn file_warnings(view: &View) -> impl Iterator<Item = String> {
     files(view).into_iter().chain(blocks(&view.chain)).map(|check| check.text)
 }
 
-/// Reports files that were moved, replaced or deleted (D-32). Fails if the node has paused for that.
+/// Reports files that were moved, replaced or deleted (D-32). Fails if the node is stopping for that.
 fn files(view: &View) -> Option<Check> {
     let files = view.chain.files()?;
-    let warnings: Vec<String> = files.warnings().chain(view.disks.missing_files.load().iter().cloned()).collect();
-    let outcome = if files.is_paused() { CheckStatus::Failed } else { CheckStatus::Degraded };
+    let warnings = [files.warnings.load().as_slice(), view.disks.missing_files.load().as_slice()].concat();
+    let outcome = if files.is_lost() { CheckStatus::Failed } else { CheckStatus::Degraded };
     (!warnings.is_empty()).then(|| Check { name: "files", outcome, text: warnings.join(". Also, ") })
 }
 

@@ -58,6 +58,7 @@ pub struct BlockFiles {
     segments: Option<Segments>,
     /// Whether new blocks go to segments.
     is_migrated: AtomicBool,
+    pub network: GenesisHash,
 }
 
 impl BlockFiles {
@@ -75,7 +76,7 @@ impl BlockFiles {
         }
         let is_migrated = schema::network_of(file, &database)?.is_some_and(|(version, _)| version >= BLOCKS_VERSION);
         let segments = folder.map(|folder| Segments::new(folder, network));
-        Ok(Self { database: RwLock::new(database), segments, is_migrated: AtomicBool::new(is_migrated) })
+        Ok(Self { database: RwLock::new(database), segments, is_migrated: AtomicBool::new(is_migrated), network })
     }
 
     /// Opens the blocks of a data directory, given its `blocks.redb`.
@@ -259,6 +260,11 @@ impl BlockFiles {
         self.is_migrated.store(true, Ordering::Release);
         tracing::info!(version = BLOCKS_VERSION, "new blocks are stored in blocks/, which older programs cannot read");
         Ok(())
+    }
+
+    /// Ends all writes to `blocks.redb`.
+    pub fn abandon_table(&self) {
+        self.database.read().unwrap_or_else(PoisonError::into_inner).abandon();
     }
 
     /// Returns the number of blocks in the table.

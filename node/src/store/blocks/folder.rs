@@ -2,10 +2,12 @@
 
 use super::segment::SEGMENT_BLOCKS;
 use crate::store::directory::failed;
+use crate::store::watched_files::SEGMENTS_HELD;
 use crate::store::{DirectoryLock, StoreError};
 use crate::wallet::{create_private_directory, directory_of, sync_directory};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -75,9 +77,18 @@ impl InDirectory {
         Self { dir: dir.to_owned(), lock: None }
     }
 
-    /// Returns the folder of a running node.
+    /// Returns the folder of a running node, and has its latest segments watched (D-32).
     pub fn locked(lock: &Arc<DirectoryLock>) -> Self {
-        Self { dir: lock.dir().to_owned(), lock: Some(Arc::clone(lock)) }
+        let folder = Self { dir: lock.dir().to_owned(), lock: Some(Arc::clone(lock)) };
+        for number in BTreeSet::from_iter(folder.numbers().unwrap_or_default()).into_iter().rev().take(SEGMENTS_HELD) {
+            let _ = lock.files.watch_segment(number, &folder.dir); // a read reports an unusable file
+        }
+        folder
+    }
+
+    fn find(&self, number: u64) -> PathBuf {
+        let path = self.dir.join(name_of(number));
+        self.lock.as_ref().map(|lock| lock.files.find_segment(&path)).unwrap_or(path)
     }
 }
 
@@ -95,22 +106,18 @@ impl SegmentFolder for InDirectory {
     }
 
     fn open(&self, number: u64) -> io::Result<Option<Box<dyn StorageBackend>>> {
-        if_exists(File::open(self.dir.join(name_of(number))))?.map(backend).transpose()
+        if_exists(File::open(self.find(number)))?.map(backend).transpose()
     }
 
     fn create(&self, number: u64) -> io::Result<Box<dyn StorageBackend>> {
-        let path = self.dir.join(name_of(number));
-        // A repair must not put a new segment into the place of one that the operator can still bring back.
-        if self.lock.as_ref().is_some_and(|lock| !lock.files.check_data()) {
-            return Err(io::Error::other("the node's files were moved or deleted"));
-        }
+        let path = self.find(number);
         create_private_directory(directory_of(&path))?;
         self.lock.as_deref().map_or(Ok(()), DirectoryLock::lock_folder).map_err(io::Error::other)?;
         let file = File::options().read(true).write(true).create(true).truncate(false).open(&path)?;
         sync_directory(directory_of(&path))?;
-        sync_directory(&self.dir)?;
+        sync_directory(directory_of(directory_of(&path)))?;
         if let Some(lock) = &self.lock {
-            lock.files.watch_segment(&path);
+            let _ = lock.files.watch_segment(number, &self.dir); // a lack of descriptors must not stop the chain
         }
         backend(file)
     }

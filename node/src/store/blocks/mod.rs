@@ -20,13 +20,14 @@ use super::StoreError;
 use crate::bounds::{BLOCKS_CACHED_MAX, CACHED_BLOCK_BYTES_MAX, CACHED_TRANSACTIONS_MAX};
 use crate::mutex::lock;
 use arc_swap::ArcSwap;
-use segment::number_of;
+use segment::{Stored, number_of};
 use segments::heights_of;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;
 
 /// The visible blocks, with a cache of decoded ones.
@@ -88,6 +89,14 @@ impl BlockStore {
     /// Returns the number of decoded blocks in memory.
     pub fn cached(&self) -> usize {
         lock(&self.recent).len()
+    }
+
+    /// Returns the blocks in memory, in ascending order. Each counts as a turn of its own, so that no old vote history
+    /// passes for a current one beside them (D-16).
+    pub fn latest(&self) -> impl Iterator<Item = Stored> {
+        let blocks: BTreeMap<_, _> =
+            lock(&self.recent).iter().map(|(it, _)| (it.block.header.height, Arc::clone(it))).collect();
+        blocks.into_iter().map(|(height, block)| Stored { height, batch: Some(height), bytes: encode(&*block) })
     }
 
     /// Returns the block at `height`, if it is visible. A damaged one is listed, and is an error.

@@ -110,6 +110,11 @@ pub fn has_place(file: &dyn StorageBackend, height: Height) -> bool {
     matches!(read_slot(file, height), Ok(Some(_)))
 }
 
+/// Returns whether the index is readable, and has no trace of a block.
+pub fn is_vacant(file: &dyn StorageBackend, height: Height) -> bool {
+    matches!(read_slot(file, height), Ok(None))
+}
+
 /// Reads a block and checks it. Returns `None` if the segment does not have it.
 pub fn read(file: &dyn StorageBackend, height: Height, network: GenesisHash) -> io::Result<Option<Stored>> {
     let Some(slot) = read_slot(file, height)? else { return Ok(None) };

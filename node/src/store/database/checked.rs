@@ -12,6 +12,7 @@ use crate::store::StoreFile;
 use hashbrown::HashMap;
 use redb::StorageBackend;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// Number of pages whose checksums are allocated together. Few, since a branch names scattered pages.
@@ -31,6 +32,8 @@ pub struct Checked<B> {
     expected: Mutex<Expected>,
     /// The first damage that was found.
     damage: Arc<OnceLock<String>>,
+    /// Whether changes are refused.
+    pub is_abandoned: Arc<AtomicBool>,
 }
 
 /// The expected content of pages, in 8 bytes each: the kind, and 7 bytes of the checksum.
@@ -75,7 +78,15 @@ impl Expected {
 impl<B: StorageBackend> Checked<B> {
     /// Wraps a disk. The first damage that a read finds is described in `damage`.
     pub fn new(file: StoreFile, disk: B, damage: Arc<OnceLock<String>>) -> Self {
-        Self { file, disk, expected: Mutex::default(), damage }
+        Self { file, disk, expected: Mutex::default(), damage, is_abandoned: Arc::default() }
+    }
+
+    fn writable(&self) -> io::Result<&B> {
+        if self.is_abandoned.load(Ordering::Relaxed) {
+            Err(io::Error::other("it was overwritten"))
+        } else {
+            Ok(&self.disk)
+        }
     }
 
     fn read_checked(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
@@ -121,7 +132,7 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.set_len(len)
+        self.writable()?.set_len(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -131,7 +142,7 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let written = entry(WRITTEN, page::checksum(data));
         *lock(&self.expected).at(offset) = written;
-        self.disk.write(offset, data)
+        self.writable()?.write(offset, data)
     }
 
     fn close(&self) -> io::Result<()> {

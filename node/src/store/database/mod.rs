@@ -24,6 +24,7 @@ use redb::{Builder, Database, DatabaseError, Durability, StorageBackend, WriteTr
 use std::fs::{File, TryLockError};
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Begins a write transaction whose commit is on the disk when it returns.
@@ -44,6 +45,7 @@ pub struct DatabaseFile {
     /// Always `Some` until dropped.
     database: Option<Database>,
     damage: Arc<OnceLock<String>>,
+    is_abandoned: Arc<AtomicBool>,
     lock: Option<FileLock>,
 }
 
@@ -108,8 +110,15 @@ impl DatabaseFile {
         builder.set_cache_size(if file == StoreFile::Ledger { LEDGER_CACHE_BYTES } else { BLOCKS_CACHE_BYTES });
         file.tried(|| raw::recover(&disk))?;
         let damage = Arc::default();
-        let database = file.tried(|| builder.create_with_backend(Checked::new(file, disk, Arc::clone(&damage))))?;
-        Ok(Self { file, database: Some(database), damage, lock: None })
+        let disk = Checked::new(file, disk, Arc::clone(&damage));
+        let is_abandoned = Arc::clone(&disk.is_abandoned);
+        let database = file.tried(|| builder.create_with_backend(disk))?;
+        Ok(Self { file, database: Some(database), damage, is_abandoned, lock: None })
+    }
+
+    /// Ends all writes. Even closing the database would damage a backup that was copied over it.
+    pub fn abandon(&self) {
+        self.is_abandoned.store(true, Ordering::Relaxed);
     }
 
     /// Returns the first damage that a read has found.

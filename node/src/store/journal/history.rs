@@ -65,6 +65,13 @@ pub struct HistoryAt {
     pub key: PublicKey,
 }
 
+impl HistoryAt {
+    /// Returns the place of the file that holds this history now, which differs after a rescue (D-32).
+    pub(crate) fn current(&self) -> Self {
+        Self { path: super::open_history::current_history(&self.path), key: self.key }
+    }
+}
+
 /// The metadata of a vote history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HistoryHead {

@@ -1,9 +1,11 @@
 //! Creates, opens, shows, exports and imports vote history files (`SPEC.md` D-14, D-16, D-19).
 
 use super::history::{HistoryAt, HistoryHead};
+use super::open_history::current_history;
 use super::{Exported, JournalHead, Owner, Provenance, StoredJournal};
-use crate::platform::with_suffix;
+use crate::platform::{link_end, with_suffix};
 use crate::store::database::Scratch;
+use crate::store::directory::remove;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
 use crate::wallet::{PrivateFileError, directory_of, read_private};
@@ -11,7 +13,7 @@ use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use timecoin_protocol::engine::{Cause, Suspension};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
@@ -30,7 +32,7 @@ pub struct HistorySummary {
 /// # Errors
 /// The file exists, or an I/O error occurred.
 pub fn create_history(at: &HistoryAt) -> Result<(), StoreError> {
-    create_file(&at.path, at.key, None)
+    create_file(&current_history(&at.path), at.key, None)
 }
 
 /// Creates a complete history for a key on an empty storage backend.
@@ -47,6 +49,7 @@ pub fn create_history_on(disk: impl StorageBackend, key: PublicKey) -> Result<()
 /// # Errors
 /// The file belongs to another key, is in use, is retired or has votes; or an I/O error occurred.
 pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
+    let at = &at.current();
     if !at.path.exists() {
         create_history(at)?;
     }
@@ -63,6 +66,7 @@ pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
 /// # Errors
 /// It belongs to another key, is in use, or is damaged.
 pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError> {
+    let at = &at.current();
     if !at.path.exists() {
         return Ok(None);
     }
@@ -73,25 +77,23 @@ pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError
 
 /// Returns the head of any key's history without changing the file, if it can be read.
 pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
-    peek(path)?.head?.history().cloned()
+    peek(&current_history(path)).ok()??.head?.history().cloned()
 }
 
-/// Returns the newest complete history among `others` of which the one at `path` is an older copy.
-pub(crate) fn newer_history(path: &Path, others: impl Iterator<Item = PathBuf>) -> Option<PathBuf> {
-    let progress = |history: &StoredJournal| {
+/// Returns whether the history in the file `path` is an older copy of the complete one in `other`.
+pub(crate) fn is_older_copy(path: &Path, other: &Path) -> bool {
+    let progress = |history: StoredJournal| {
         let head = history.head.as_ref()?.history()?;
         Some(((head.key, head.genesis), (head.voted, history.last_number())))
     };
-    let newer = others.filter_map(|other| {
-        let (owner, further) = progress(&peek(&other).filter(StoredJournal::is_complete)?)?;
-        let (own_owner, own) = progress(&peek(path)?)?;
-        (owner == own_owner && further.0.is_some() && further > own).then_some((further, other))
-    });
-    newer.max().map(|(_, other)| other)
+    let other = peek(other).ok().flatten().filter(StoredJournal::is_complete).and_then(progress);
+    let both = other.zip(peek(path).ok().flatten().and_then(progress));
+    both.is_some_and(|((owner, further), (own_owner, own))| owner == own_owner && further.0.is_some() && further > own)
 }
 
-fn peek(path: &Path) -> Option<StoredJournal> {
-    StoredJournal::read(StoreFile::History, Scratch::open(path).ok()??).ok()
+/// Reads a history without changing its file, if that exists.
+pub(in crate::store) fn peek(path: &Path) -> Result<Option<StoredJournal>, StoreError> {
+    Scratch::open(path)?.map(|disk| StoredJournal::read(StoreFile::History, disk)).transpose()
 }
 
 /// Returns a state that a journal has durably reached, or `None` if it cannot be read.
@@ -99,6 +101,7 @@ fn peek(path: &Path) -> Option<StoredJournal> {
 /// A lock would keep the node from starting, so this reads a copy. A running node may be changing the file
 /// meanwhile, but entries have checksums, so the copy is at worst old or unreadable.
 pub(in crate::store) fn durable_head(path: &Path) -> Option<JournalHead> {
+    let path = &current_history(path);
     // Windows syncs only files that are open for writing.
     let mut file = File::options().read(true).write(true).open(path).or_else(|_| File::open(path)).ok()?;
     let mut bytes = Vec::new();
@@ -119,6 +122,7 @@ pub(in crate::store) fn durable_head(path: &Path) -> Option<JournalHead> {
 /// # Errors
 /// The history is missing, retired or in use, `to` exists, or an I/O error occurred.
 pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreError> {
+    let (configured, at) = (&at.path, &at.current());
     if to.exists() {
         return Err(StoreError::ExportExists { path: to.to_owned() });
     }
@@ -144,6 +148,10 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     written.map_err(|source| failed("write", &part, source))?;
     sync_parent(&part)?;
     read_exported(&part)?;
+    if at.path != *configured {
+        // A stale copy there would come to life if the retired history were removed.
+        remove(&link_end(configured))?;
+    }
     history.update(HistoryHead { is_retired: true, ..head.clone() })?;
     name_export(&part, to, head)
 }
@@ -159,6 +167,7 @@ fn name_export(part: &Path, to: &Path, head: HistoryHead) -> Result<HistoryHead,
 /// It is damaged or belongs to another key or network, the existing history is newer, or an I/O
 /// error occurred.
 pub fn import_history(at: &HistoryAt, genesis: GenesisHash, from: &Path) -> Result<HistoryHead, StoreError> {
+    let at = &at.current();
     let (exported, head) = read_exported(from)?;
     check_key(&head, &HistoryAt { path: from.to_owned(), key: at.key })?;
     if let Some(found) = head.genesis.filter(|found| *found != genesis) {
@@ -265,7 +274,8 @@ pub(in crate::store) fn prepare(
 
 /// Fails if a readable history cannot be used on `network`. Changes nothing.
 pub(crate) fn check_history(at: &HistoryAt, network: GenesisHash) -> Result<(), StoreError> {
-    peek(&at.path).map_or(Ok(()), |history| usable_head(&history, at, network).map(drop))
+    let at = &at.current();
+    peek(&at.path).ok().flatten().map_or(Ok(()), |history| usable_head(&history, at, network).map(drop))
 }
 
 fn usable_head(history: &StoredJournal, at: &HistoryAt, network: GenesisHash) -> Result<HistoryHead, StoreError> {

@@ -12,7 +12,7 @@ use crate::store::directory::failed;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
@@ -28,7 +28,6 @@ type Fields = [[u8; 8]; 3];
 #[derive(Debug)]
 pub(in crate::store) struct LastSigned {
     file: FileBackend,
-    /// Key of the checksum, so that a note of another validator or network counts as none.
     owner: [u8; 32],
 }
 
@@ -49,29 +48,36 @@ impl LastSigned {
             }
             FileBackend::new(file).map_err(io::Error::other)
         };
-        Ok(Self { file: open().map_err(failed("open", &path))?, owner: blake3::keyed_hash(&network.0, &key.0).into() })
-    }
-
-    fn fields(&self, tip: Height, number: u64) -> Fields {
-        let (tip, number) = (tip.0.to_le_bytes(), number.to_le_bytes());
-        let hash = blake3::keyed_hash(&self.owner, [tip, number].as_flattened());
-        [tip, number, hash.as_bytes().first_chunk().copied().unwrap_or_default()]
+        Ok(Self { file: open().map_err(failed("open", &path))?, owner: owner(key, network) })
     }
 
     /// Notes a durable entry with a signature of this validator.
     pub(super) fn write(&self, tip: Height, number: u64) {
         // An older note is still true, and the next block reports a failing disk.
-        let _ = self.file.write(0, self.fields(tip, number).as_flattened());
+        let _ = self.file.write(0, fields(&self.owner, tip, number).as_flattened());
     }
+}
 
-    /// Returns the tip of the real history, if `history` would sign although it lacks the noted entry.
-    pub(in crate::store) fn exposes(&self, history: &StoredJournal) -> Option<Height> {
-        let mut fields = Fields::default();
-        self.file.read(0, fields.as_flattened_mut()).ok()?;
-        let [tip, number, _] = fields.map(u64::from_le_bytes);
-        let tip = Height(tip);
-        // A history that was begun anew has low numbers too, but it is complete only from a later block on.
-        let is_behind = history.head.as_ref()?.tip <= tip && history.last_number() < number;
-        (fields == self.fields(tip, number) && is_behind && history.is_complete()).then_some(tip)
-    }
+/// Returns the key of the checksum, so that a note of another validator or network counts as none.
+fn owner(key: PublicKey, network: GenesisHash) -> [u8; 32] {
+    blake3::keyed_hash(&network.0, &key.0).into()
+}
+
+fn fields(owner: &[u8; 32], tip: Height, number: u64) -> Fields {
+    let (tip, number) = (tip.0.to_le_bytes(), number.to_le_bytes());
+    let hash = blake3::keyed_hash(owner, [tip, number].as_flattened());
+    [tip, number, hash.as_bytes().first_chunk().copied().unwrap_or_default()]
+}
+
+/// Returns the tip of the real history, if `history` would sign although it lacks the entry that is noted in `dir`.
+pub(in crate::store) fn exposed_tip(dir: &Path, history: &StoredJournal, network: GenesisHash) -> Option<Height> {
+    let head = history.head.as_ref().filter(|_| history.provenance() != Some(Provenance::Vouched))?;
+    let mut found = Fields::default();
+    File::open(dir.join(LAST_SIGNED_FILE)).ok()?.read_exact(found.as_flattened_mut()).ok()?;
+    let [tip, number, _] = found.map(u64::from_le_bytes);
+    let tip = Height(tip);
+    let is_own = found == fields(&owner(head.history()?.key, network), tip, number);
+    // A history that was begun anew has low numbers too, but it is complete only from a later block on.
+    let is_behind = head.tip <= tip && history.last_number() < number;
+    (is_own && is_behind && history.is_complete()).then_some(tip)
 }

@@ -9,6 +9,8 @@ use crate::store::database::guard::unreadable;
 use crate::store::database::schema::JOURNAL_VERSION;
 use crate::store::{StoreError, StoreFile};
 use redb::StorageBackend;
+use redb::backends::FileBackend;
+use std::fs::File;
 use std::io;
 use timecoin_protocol::codec::{self, Decode, Encode};
 
@@ -86,19 +88,19 @@ impl Entry {
     }
 }
 
-/// The content of an entry that was read back.
+/// An entry that was read back, with its header.
 #[derive(Debug)]
 pub(in crate::store) struct Content(Vec<u8>);
 
 impl Content {
     /// Returns the content and number of an entry, if its bytes are intact.
-    fn unseal(mut bytes: Vec<u8>, key: &[u8; 32]) -> Option<(u64, Self)> {
-        let content = (bytes.len() >= ENTRY_HEADER_BYTES).then(|| bytes.split_off(ENTRY_HEADER_BYTES))?;
-        let (number, rest) = bytes.split_first_chunk::<8>()?;
+    fn unseal(bytes: Vec<u8>, key: &[u8; 32]) -> Option<(u64, Self)> {
+        let (header, content) = bytes.split_at_checked(ENTRY_HEADER_BYTES)?;
+        let (number, rest) = header.split_first_chunk::<8>()?;
         let (length, sum) = rest.split_first_chunk::<8>()?;
         let (number, length) = (u64::from_le_bytes(*number), u64::from_le_bytes(*length));
-        let is_whole = length == content.len() as u64 && checksum(key, number, length, &content) == sum;
-        is_whole.then_some((number, Self(content)))
+        let is_whole = length == content.len() as u64 && checksum(key, number, length, content) == sum;
+        is_whole.then_some((number, Self(bytes)))
     }
 
     /// Returns the entry of a file that [`Entry::export`] made, and its number.
@@ -108,7 +110,7 @@ impl Content {
 
     /// Returns the values, in the order in which they were added.
     pub(in crate::store) fn values(&self) -> Values<'_> {
-        Values(&self.0)
+        Values(self.0.get(ENTRY_HEADER_BYTES..).unwrap_or_default())
     }
 }
 
@@ -147,6 +149,8 @@ pub(in crate::store) struct LogFile {
     len: u64,
     /// Whether a write has failed, leaving the disk's content unknown until the file is reopened.
     has_failed: bool,
+    /// The entries of a vote history's log by offset, for the case that its file is lost. Compaction bounds them (D-4).
+    written: Vec<(u64, Vec<u8>)>,
 }
 
 impl LogFile {
@@ -158,7 +162,16 @@ impl LogFile {
         name: StoreFile,
         disk: Box<dyn StorageBackend>,
     ) -> Result<(Self, Vec<Content>), StoreError> {
-        let mut file = Self { name, disk, head: None, end: ENTRIES_START, next_number: 0, len: 0, has_failed: false };
+        let mut file = Self {
+            name,
+            disk,
+            head: None,
+            end: ENTRIES_START,
+            next_number: 0,
+            len: 0,
+            has_failed: false,
+            written: Vec::new(),
+        };
         let contents = file.read()?;
         Ok((file, contents))
     }
@@ -180,9 +193,9 @@ impl LogFile {
     pub(in crate::store) fn append(&mut self, entry: Entry) -> Result<(), StoreError> {
         let Some(head) = self.head else { return self.replace(entry) };
         self.attempt(|file| {
-            let end = file.put(entry, &head.key, file.end)?;
+            let bytes = file.put(entry, &head.key, file.end)?;
             file.disk.sync_data()?;
-            file.took(end);
+            file.took(file.end, bytes);
             Ok(())
         })
     }
@@ -200,11 +213,12 @@ impl LogFile {
             let start = if is_room_below { ENTRIES_START } else { file.end };
             let generation = file.head.map_or(0, |head| head.generation.wrapping_add(1));
             let head = Head { generation, start, key: rand::random() };
-            let end = file.put(entry, &head.key, start)?;
+            let bytes = file.put(entry, &head.key, start)?;
             file.disk.sync_data()?;
             file.write_head(&head)?;
             file.head = Some(head);
-            file.took(end);
+            file.written.clear();
+            file.took(start, bytes);
             Ok(())
         })
     }
@@ -216,6 +230,24 @@ impl LogFile {
     pub(in crate::store) fn replace_numbered(&mut self, entry: Entry, number: u64) -> Result<(), StoreError> {
         self.next_number = number;
         self.replace(entry)
+    }
+
+    /// Returns whether another program has undone a write. It reads two entries, since the last may have come after that.
+    pub(super) fn is_overwritten(&self) -> bool {
+        self.written.iter().rev().take(2).any(|(at, bytes)| {
+            let mut header = [0; ENTRY_HEADER_BYTES];
+            let read = self.disk.read(*at, &mut header);
+            read.map_or_else(|error| error.kind() == io::ErrorKind::UnexpectedEof, |()| !bytes.starts_with(&header))
+        })
+    }
+
+    /// Writes the log of a vote history into an empty file, and continues there.
+    pub(super) fn move_to(&mut self, file: &File) -> io::Result<()> {
+        self.disk = Box::new(FileBackend::new(file.try_clone()?).map_err(io::Error::other)?);
+        self.written.iter().try_for_each(|(at, bytes)| self.disk.write(*at, bytes))?;
+        self.disk.sync_data()?;
+        self.len = self.disk.len()?;
+        self.head.map_or(Ok(()), |head| self.write_head(&head))
     }
 
     /// Writes the two copies of the head in turn, so that one is always intact.
@@ -234,8 +266,14 @@ impl LogFile {
         written.and_then(|()| self.write_head(head)).map_err(|error| self.failed(error))
     }
 
-    fn took(&mut self, end: u64) {
-        self.end = end;
+    fn took(&mut self, at: u64, mut bytes: Vec<u8>) {
+        self.end = pages(at + bytes.len() as u64);
+        if self.name == StoreFile::History {
+            if bytes.len() < PAGE_BYTES as usize {
+                bytes.shrink_to_fit(); // the entry of a single vote is mostly padding
+            }
+            self.written.push((at, bytes));
+        }
         self.next_number = self.next_number.saturating_add(1);
     }
 
@@ -246,9 +284,10 @@ impl LogFile {
         written.map_err(|error| self.failed(error))
     }
 
-    /// Writes an entry without syncing, and returns its end offset.
-    fn put(&mut self, entry: Entry, key: &[u8; 32], at: u64) -> io::Result<u64> {
-        let bytes = whole_pages(entry.seal(self.next_number, key));
+    /// Writes an entry without syncing, and returns its bytes without the padding.
+    fn put(&mut self, entry: Entry, key: &[u8; 32], at: u64) -> io::Result<Vec<u8>> {
+        let length = entry.0.len();
+        let mut bytes = whole_pages(entry.seal(self.next_number, key));
         let end = at + bytes.len() as u64;
         if end > self.len {
             let len = end + GROWTH_BYTES;
@@ -258,7 +297,8 @@ impl LogFile {
             self.len = len;
         }
         self.disk.write(at, &bytes)?;
-        Ok(end)
+        bytes.truncate(length);
+        Ok(bytes)
     }
 
     fn failed(&self, error: io::Error) -> StoreError {
@@ -275,15 +315,14 @@ impl LogFile {
             if !contents.is_empty() && number != self.next_number {
                 break;
             }
-            self.next_number = number.saturating_add(1);
-            last = at;
-            at = pages(at + (ENTRY_HEADER_BYTES + content.0.len()) as u64);
+            self.next_number = number;
+            self.took(at, content.0.clone());
+            (last, at) = (at, self.end);
             contents.push(content);
         }
         if contents.is_empty() {
             return Err(self.name.corrupt("its first entry is unreadable"));
         }
-        self.end = at;
         self.check_rest(&head)?;
         self.write_again(&head, last)?;
         Ok(contents)

@@ -1,10 +1,10 @@
 //! The journal: records that must be durable before messages are sent (`SPEC.md` D-1…D-4).
 
 pub(super) mod history;
-pub(super) mod history_disk;
 pub(super) mod history_files;
 pub(super) mod last_signed;
 mod log_file;
+pub(super) mod open_history;
 pub(super) mod replay;
 pub(super) mod retirement;
 pub(super) mod sync_times;
@@ -15,11 +15,11 @@ use crate::store::{StoreError, StoreFile, SyncTimes};
 use history::{HistoryHead, is_own_vote};
 use last_signed::LastSigned;
 use log_file::{Content, Entry, LogFile};
+use open_history::OpenHistory;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::fs::File;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::{Decode, Encode};
@@ -183,9 +183,20 @@ impl StoredJournal {
     }
 
     /// Returns whether this is a vote history with which a validator would sign.
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         let head = self.head.as_ref().and_then(JournalHead::history);
         head.is_some_and(|head| head.doubt.is_none() && !head.is_retired) && self.suspension().is_none()
+    }
+
+    /// Returns whether this vote history takes the place of `other`, which was rescued from its path (D-32).
+    fn supersedes(&self, other: &Self) -> bool {
+        let [Some(own), Some(theirs)] = [self, other].map(|it| it.head.as_ref()?.history()) else { return false };
+        let is_foreign = own.key != theirs.key || own.genesis.zip(theirs.genesis).is_some_and(|(a, b)| a != b);
+        // A history that was begun anew has no votes to compare, and stands for the loss of the real one.
+        let is_comparable = theirs.voted.is_some() || other.is_complete();
+        // The entry with which a rescue retires the old file is no progress.
+        let number = self.last_number().saturating_sub(u64::from(own.is_retired));
+        is_foreign || (is_comparable && (own.voted, number) > (theirs.voted, other.last_number()))
     }
 
     /// Returns the records of the log, without blocks.
@@ -285,7 +296,19 @@ impl StoredJournal {
         if is_ahead {
             self.keep_only_suspension();
         }
-        Ok((JournalFile { file: self.file, head, ahead, blocks, syncs: Arc::default(), last_signed, lock }, self.items))
+        Ok((
+            JournalFile {
+                file: self.file,
+                head,
+                ahead,
+                blocks,
+                syncs: Arc::default(),
+                last_signed,
+                history: None,
+                _lock: lock,
+            },
+            self.items,
+        ))
     }
 }
 
@@ -318,7 +341,8 @@ pub struct JournalFile {
     blocks: Arc<BlockStore>,
     syncs: Arc<SyncTimes>,
     last_signed: Option<LastSigned>,
-    lock: Option<Arc<DirectoryLock>>,
+    pub(super) history: Option<OpenHistory>,
+    _lock: Option<Arc<DirectoryLock>>,
 }
 
 impl JournalFile {
@@ -349,10 +373,9 @@ impl JournalFile {
         Arc::clone(&self.syncs)
     }
 
-    /// Returns a flag that is raised when another program has overwritten the log, which a compaction repairs.
-    pub(crate) fn overwritten_flag(&self) -> Arc<AtomicBool> {
-        let history = self.lock.as_ref().and_then(|lock| lock.files.history());
-        history.map(|history| Arc::clone(&history.is_overwritten)).unwrap_or_default()
+    /// Makes sure that the next start finds the vote history (D-32). Returns a warning while it has another name.
+    pub(super) fn secure(&mut self) -> Result<Option<String>, StoreError> {
+        self.history.as_mut().map_or(Ok(None), |history| history.secure(&mut self.file))
     }
 
     fn write(
@@ -380,6 +403,7 @@ impl JournalFile {
             // Succeed only after the sync (D-1).
             write(&mut self.file, entry(&head, items))?;
             self.head = head;
+            self.secure()?;
         }
         blocks_of(records).for_each(|block| self.blocks.accept(block));
         self.syncs.note(started.elapsed());

@@ -2,11 +2,13 @@
 
 use super::history::{HistoryAt, HistoryHead, Voted};
 use super::history_files::{create_file, open_file};
+use super::last_signed::exposed_tip;
 use super::{JournalHead, StoredJournal};
-use crate::platform::with_suffix;
+use crate::platform::{link_end, with_suffix};
 use crate::store::remains::Remains;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
+use std::path::Path;
 use timecoin_protocol::engine::{Cause, Record};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::{Epoch, Height};
@@ -25,6 +27,7 @@ impl HistoryHead {
 /// The vote history of a stopped validator, locked until this is dropped.
 #[derive(Debug)]
 pub(crate) struct OldHistory {
+    /// The configured place, which a rescued history has left.
     at: HistoryAt,
     journal: StoredJournal,
     head: HistoryHead,
@@ -34,7 +37,8 @@ pub(crate) struct OldHistory {
 impl OldHistory {
     /// Opens a history of `network`. A missing one is created as incomplete (D-16). One that moved
     /// to another machine is refused, since the key may have signed more there.
-    pub(crate) fn open(at: &HistoryAt, network: GenesisHash) -> Result<Self, StoreError> {
+    pub(crate) fn open(configured: &HistoryAt, network: GenesisHash) -> Result<Self, StoreError> {
+        let at = &configured.current();
         if !at.path.exists() {
             create_file(&at.path, at.key, Some(Cause::Missing))?;
         }
@@ -51,7 +55,7 @@ impl OldHistory {
             return Err(StoreError::OtherGenesis { file: StoreFile::History, found, expected: network });
         }
         let tip = journal.head.as_ref().map_or(Height(0), |head| head.tip);
-        Ok(Self { at: at.clone(), journal, head, tip })
+        Ok(Self { at: configured.clone(), journal, head, tip })
     }
 
     /// Returns the height of the last block that the validator is known to have had.
@@ -65,10 +69,11 @@ impl OldHistory {
         self.journal.records()
     }
 
-    /// Notes whether the chain shows that the history is an old copy (D-16). A retired history
+    /// Notes whether the chain in `dir` shows that the history is an old copy (D-16). A retired history
     /// misses nothing, however far its chain has followed others since.
-    pub(crate) fn compare_with(&mut self, chain: &Remains) {
-        if !self.head.is_retired && chain.is_newer_than(self.tip) {
+    pub(crate) fn compare_with(&mut self, chain: &Remains, dir: &Path) {
+        let exposed = self.head.genesis.and_then(|network| exposed_tip(dir, &self.journal, network));
+        if (!self.head.is_retired && chain.is_newer_than(self.tip)) || exposed.is_some() {
             self.head.doubt.get_or_insert(Cause::OlderThanBlocks);
         }
     }
@@ -92,7 +97,7 @@ impl OldHistory {
     pub(crate) fn renew(self, new: GenesisHash) -> Result<(), StoreError> {
         let Self { at, journal, .. } = self;
         let failed = |source| StoreError::Io { what: "replace the vote history", path: at.path.clone(), source };
-        let path = std::fs::canonicalize(&at.path).map_err(failed)?;
+        let path = link_end(&at.path);
         let part = with_suffix(&path, ".part");
         if part.exists() {
             std::fs::remove_file(&part).map_err(failed)?;
@@ -101,6 +106,8 @@ impl OldHistory {
         // Bind it before it gets its name, so that it can never sign on the old network.
         open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
         drop(journal); // Windows cannot replace an open file
-        rename_durably(&part, &path).map_err(failed)
+        let old = link_end(&at.current().path);
+        rename_durably(&part, &path).map_err(failed)?;
+        if old == path { Ok(()) } else { std::fs::remove_file(old).map_err(failed) }
     }
 }

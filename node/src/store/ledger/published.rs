@@ -28,7 +28,7 @@ enum Order {
 /// The published overlay, shared by the driver, the readers and the checkpoint thread.
 #[derive(Debug)]
 pub struct Published {
-    database: DatabaseFile,
+    pub(in crate::store) database: DatabaseFile,
     overlay: ArcSwap<Overlay>,
     order: Mutex<Order>,
     changed: Condvar,

@@ -13,6 +13,7 @@ mod verify;
 pub(crate) use backup::{Backup, BackupError, back_up};
 pub(super) use ledger_check::check_ledger;
 pub use repair::{Remedy, Repair};
+pub(super) use saved::save;
 pub use statistics::{FileUse, Statistics, TableUse};
 pub use verify::MaintenanceReport;
 
@@ -21,7 +22,7 @@ use super::database::schema::network_of;
 use super::database::{DatabaseFile, Scratch};
 use super::directory::DirectoryLock;
 use super::journal::StoredJournal;
-use super::{StoreError, StoreFile};
+use super::{StoreError, StoreFile, current_history, rescued};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::genesis::Genesis;
@@ -40,7 +41,7 @@ impl Maintenance {
     /// # Errors
     /// [`StoreError::NoData`], or [`StoreError::InUse`].
     pub fn of(dir: &Path, history: Option<PathBuf>) -> Result<Self, StoreError> {
-        Ok(Self { lock: DirectoryLock::of_data(dir)?, history })
+        Ok(Self { lock: DirectoryLock::of_data(dir)?, history: history.as_deref().map(current_history) })
     }
 
     /// Sends all further blocks to `blocks/`, after which older programs refuse the directory (D-26).
@@ -52,6 +53,11 @@ impl Maintenance {
         let files = self.open_blocks(genesis)?;
         let was_migrated = files.is_migrated();
         files.migrate().map(|()| !was_migrated)
+    }
+
+    /// Puts back the data that the node has saved when it lost files (D-32). Returns whether there is any.
+    pub(crate) fn adopt_rescued(&self, genesis: &Genesis) -> Result<bool, StoreError> {
+        rescued::adopt(self.lock.dir(), genesis.hash())
     }
 
     /// Opens the existing blocks for changes.

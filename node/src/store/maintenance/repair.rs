@@ -11,7 +11,7 @@ use crate::store::ledger::base::Base;
 use crate::store::ledger::checkpoint;
 use crate::store::ledger::rebuild::bring_up;
 use crate::store::open::{last_durable, usable_blocks};
-use crate::store::{DAMAGE_FILE, Heights, StoreError, StoreFile};
+use crate::store::{DAMAGE_FILE, Heights, StoreError, StoreFile, forget_rescued};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::validator::Height;
@@ -122,6 +122,7 @@ impl Maintenance {
 
     fn delete_blocks(&self) -> Result<(), StoreError> {
         let dir = self.lock.dir();
+        forget_rescued(dir)?;
         // Delete the ledger first: leftover blocks without a ledger are harmless.
         delete(&self.path(StoreFile::Ledger))?;
         segment_files(dir)?.iter().try_for_each(|file| delete(file))?;

@@ -27,7 +27,7 @@ impl Maintenance {
 
 /// Gives a file a second name, unless it is missing or empty. The first name stays until it is
 /// replaced, so that an interruption does not look like a lost file.
-pub(super) fn save(path: &Path) -> Result<(), StoreError> {
+pub(in crate::store) fn save(path: &Path) -> Result<(), StoreError> {
     let path = link_target(path);
     if !path.metadata().is_ok_and(|file| file.len() > 0) {
         return Ok(());

@@ -1,9 +1,15 @@
 //! Fits a journal to blocks that are not of the same moment (`SPEC.md` D-16).
 
-use crate::store::blocks::Written;
+use super::signer::{usable_blocks, was_away};
+use crate::store::blocks::{BlockFiles, Written};
+use crate::store::database::DatabaseFile;
 use crate::store::journal::{JournalHead, Owner, Provenance, StoredJournal};
+use crate::store::journal::{history_files::peek, last_signed::exposed_tip};
+use crate::store::ledger::base::Base;
 use crate::store::{ChainReader, StoreError, StoreFile};
+use std::path::Path;
 use timecoin_protocol::engine::{Cause, has_unrecorded_precommit};
+use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
 
@@ -42,6 +48,29 @@ pub(super) fn fit(
     };
     journal.forget_provenance()?;
     Ok((fit, tip))
+}
+
+/// Returns whether the last block is that of a snapshot, which is newer than a journal only because it came from
+/// others (D-21).
+pub(super) fn is_snapshot(base: &Base, written: Written) -> Result<bool, StoreError> {
+    let begin = StoreFile::Ledger.read(|| base.begin())?;
+    Ok(begin.0 > 0 && begin == base.height() && begin == written.last)
+}
+
+/// Returns whether a start in `dir` would find that the vote history in `file` is an old copy. Changes nothing.
+/// Unreadable data proves nothing, since a validator must be able to leave a broken disk.
+pub(crate) fn is_stale(file: &Path, dir: &Path, network: GenesisHash) -> bool {
+    let Some(journal) = peek(file).ok().flatten().filter(StoredJournal::is_complete) else { return false };
+    let is_behind_blocks = || {
+        let head = journal.head.as_ref().filter(|_| journal.provenance().is_none())?;
+        let files = BlockFiles::look_at(dir, network).ok()??;
+        let ledger = DatabaseFile::look_at(StoreFile::Ledger, dir).ok()??;
+        let base = Base::of(&ledger).ok()?;
+        let written = usable_blocks(&files, files.written(base.height()).ok()?, base.height(), Some(head)).ok()?;
+        let are_from_others = is_snapshot(&base, written).ok()? || was_away(files.signer().ok()?, head);
+        Some(!are_from_others && mismatch(head.tip, written, base.height()) == Some(Cause::OlderThanBlocks))
+    };
+    exposed_tip(dir, &journal, network).is_some() || is_behind_blocks() == Some(true)
 }
 
 /// Continues a moved vote history at the last block, with all its records. If a block shows that

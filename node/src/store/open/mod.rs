@@ -3,6 +3,7 @@
 mod fit;
 mod signer;
 
+pub(crate) use fit::is_stale;
 pub(super) use fit::{last_durable, mismatch};
 pub(crate) use signer::confirm_last_block;
 pub(super) use signer::usable_blocks;
@@ -14,8 +15,8 @@ use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
-use super::journal::history_disk::HistoryDisk;
-use super::journal::last_signed::LastSigned;
+use super::journal::last_signed::{LastSigned, exposed_tip};
+use super::journal::open_history::OpenHistory;
 use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
 use super::ledger::base::Base;
 use super::ledger::published::{CheckpointThread, Checkpoints, Published};
@@ -25,7 +26,7 @@ use super::ledger::{LedgerStore, checkpoint};
 use super::maintenance::check_ledger;
 use super::reader::ChainReader;
 use super::snapshots::adoption;
-use super::{StoreError, StoreFile};
+use super::{StoreError, StoreFile, rescued};
 use crate::bounds::LAYERS_MAX;
 use fit::Fit;
 use redb::StorageBackend;
@@ -95,33 +96,42 @@ impl Store {
     pub fn open_with(dir: &Path, genesis: &Genesis, history: Option<&HistoryAt>) -> Result<Opened, StoreError> {
         genesis.check().map_err(StoreError::Genesis)?;
         let lock = Arc::new(DirectoryLock::acquire(dir)?);
+        if rescued::adopt(dir, genesis.hash())? {
+            tracing::warn!("an earlier run has lost files; the data that it saved is put back");
+        }
         adoption::finish(dir, genesis)?;
-        let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
-        let journal = match history {
-            Some(at) => {
+        let create = |file: StoreFile| {
+            let database = DatabaseFile::create(file, &dir.join(file.name()))?;
+            lock.files.watch_database(file, dir).map(|()| database)
+        };
+        let owner = history.map(HistoryAt::current);
+        let (journal, history) = match history.zip(owner.as_ref()) {
+            Some((configured, at)) => {
                 if !at.path.exists() {
                     // A missing history disables signing (D-16).
                     history_files::create_file(&at.path, at.key, Some(Cause::Missing))?;
                 }
-                let (disk, journal) = HistoryDisk::read(history_files::lock_file(&at.path)?, &at.path)?;
-                lock.files.watch_history(&disk);
-                journal
+                let file = history_files::lock_file(&at.path)?;
+                let watched = file.try_clone().map_err(failed("open", &at.path))?;
+                let watched = OpenHistory::new(watched, &configured.path, &at.path);
+                (StoredJournal::read_file(StoreFile::History, file)?, Some(watched))
             }
-            None => open_journal(dir)?,
+            None => (open_journal(dir)?, None),
         };
         let files = Files {
             journal,
-            owner: history.cloned(),
+            owner,
             blocks: create(StoreFile::Blocks)?,
             folder: Some(Box::new(InDirectory::locked(&lock))),
             ledger: create(StoreFile::Ledger)?,
             lock: Some(lock),
         };
-        let opened = files.open(genesis, |published| {
+        let mut opened = files.open(genesis, |published| {
             let failed =
                 |source| StoreError::Io { what: "start a checkpoint thread for", path: dir.to_owned(), source };
             CheckpointThread::start(published).map(Checkpoints::Background).map_err(failed)
         })?;
+        opened.journal.history = history;
         if let Err(error) = fill_reserve(dir) {
             tracing::warn!(%error, "no space was reserved for pruning on a full disk");
         }
@@ -199,10 +209,12 @@ pub struct Disks<B> {
     pub ledger: B,
 }
 
-/// Returns whether a data directory is missing, or has neither databases nor a snapshot to adopt.
+/// Returns whether a data directory is missing, or has neither databases nor anything to adopt.
 pub(crate) fn is_unused(dir: &Path) -> bool {
     let is_missing = |name: &&str| dir.join(name).try_exists().is_ok_and(|exists| !exists);
-    [StoreFile::Blocks.name(), StoreFile::Ledger.name(), adoption::FINISHED].iter().all(is_missing)
+    [StoreFile::Blocks.name(), StoreFile::Ledger.name(), adoption::FINISHED, rescued::RESCUED_BLOCKS]
+        .iter()
+        .all(is_missing)
 }
 
 /// Opens the journal of a node without a validator key. The directory lock protects it.
@@ -254,7 +266,6 @@ impl Files {
 
         let base = Base::of(&database)?;
         dir.map_or(Ok(()), |dir| check_mounted(dir, &files, base.height()))?;
-        let begin = StoreFile::Ledger.read(|| base.begin())?;
         let written = files.written(base.height())?;
         // Looking for later blocks lists the folder, which a usual start need not do.
         if (is_new_ledger || files.read(written.last.next()).is_err())
@@ -267,13 +278,12 @@ impl Files {
             );
         }
         let written = usable_blocks(&files, written, base.height(), journal.head.as_ref())?;
-        // The blocks of a snapshot are newer than a journal only because they came from others (D-21).
-        let is_snapshot = begin.0 > 0 && begin == base.height() && begin == written.last;
+        let is_snapshot = fit::is_snapshot(&base, written)?;
         let are_from_others = is_snapshot || signer::was_away(files.signer()?, journal.filled_head()?);
         let lowest_fitting_tip = if is_snapshot { Height(0) } else { written.recorded(base.height()) };
         let last_signed =
             dir.zip(owner).map(|(dir, at)| LastSigned::open(dir, at.key, network, &journal)).transpose()?;
-        if let Some(real_tip) = last_signed.as_ref().and_then(|note| note.exposes(&journal)) {
+        if let Some(real_tip) = dir.and_then(|dir| exposed_tip(dir, &journal, network)) {
             tracing::warn!("the vote history is stale: it lacks a signature that this node has made");
             journal.reset(last_durable(real_tip, written, base.height()), Cause::OlderThanBlocks)?;
         }

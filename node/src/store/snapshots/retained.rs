@@ -235,7 +235,10 @@ impl KeptSnapshots {
         // Concurrent snapshots of one height would write the same file.
         let _one = lock(&self.writing);
         let (ledger, undo) = self.ledger_at(height)?.ok_or(SnapshotError::NoBlock)?;
-        std::fs::create_dir_all(dir).map_err(SnapshotError::of_file("create", dir))?;
+        // Without its parents: a data directory that was renamed must find its place free when it is moved back (D-32).
+        if !dir.join(".").is_dir() {
+            std::fs::create_dir(dir).map_err(SnapshotError::of_file("create", dir))?;
+        }
         let file = dir.join(format!("chain-{height}.{SUFFIX}"));
         let part = file.with_extension(SUFFIX_UNFINISHED);
         let _ = std::fs::remove_file(&part); // left over from a killed process

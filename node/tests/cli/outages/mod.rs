@@ -1,6 +1,7 @@
 //! Stages outages with real processes, and reads what the nodes say about them.
 #![cfg(unix)]
 
+mod accidents;
 mod archive;
 mod causes;
 mod cut_off;

@@ -39,7 +39,7 @@ impl ExportArgs {
         let chain = match Remains::read(&config.data_dir, &genesis) {
             Err(error @ StoreError::NoData { .. }) => {
                 // A history with votes shows that the directory is the right one, and has lost its blocks.
-                if let Some((_, at)) = validator.as_ref().filter(|(_, at)| at.path.exists()) {
+                if let Some((_, at)) = validator.as_ref().filter(|(_, at)| at.current().path.exists()) {
                     check_caught_up(Height(0), &open_history(at, genesis.hash())?)?;
                 }
                 return Err(archive.map_or_else(|| error.into(), |archive| refused(RelaunchError::Switched(archive))));
@@ -49,7 +49,7 @@ impl ExportArgs {
         let mut history = validator.as_ref().map(|(_, at)| open_history(at, genesis.hash())).transpose()?;
         if let Some(history) = &mut history {
             check_caught_up(chain.state.height, history)?;
-            history.compare_with(&chain);
+            history.compare_with(&chain, &config.data_dir);
         }
         let doubt = history.as_ref().and_then(OldHistory::doubt);
         let key = validator.as_ref().map(|(key, _)| key);

@@ -100,7 +100,7 @@ impl SwitchArgs {
             )
             .into());
         }
-        if history.is_some_and(|at| !at.path.exists()) {
+        if history.is_some_and(|at| !at.current().path.exists()) {
             output.note("this validator has no vote history, so it will not sign at once");
         }
         let archive = Some(archive).filter(|archive| archive.exists());

@@ -1,0 +1,156 @@
+//! The file of a vote history that is in use. It outlasts `mv`, `rm` and `cp` (`STORE.md` D-32).
+//!
+//! A sync into a deleted or overwritten file succeeds, but makes nothing durable. So the writer checks the file after
+//! each sync, before the votes leave. It keeps the log in memory, and *rescues* a lost one on the spot.
+//!
+//! A rescued history gets a new name, `NAME.rescued-TIME`, and keeps it over restarts. A restore may still be under
+//! way, or be repeated, but no backup has a file of that name. All commands find it with [`current_history`].
+
+use super::history::HistoryHead;
+use super::log_file::LogFile;
+use super::{JournalHead, StoredJournal, history_files::peek};
+use crate::platform::{anchored, create_link, create_private_file, link_end, with_suffix};
+use crate::store::directory::{create_durably, is_missing};
+use crate::store::open_file::{OpenFile, Place};
+use crate::store::rename::rename_durably;
+use crate::store::{StoreError, StoreFile};
+use crate::wallet::{directory_of, sync_directory};
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use timecoin_client::cli::program::quoted;
+
+const MARK: &str = ".rescued-";
+
+/// Returns the number and the name of the last rescue of the history at `path`.
+fn last_rescue(path: &Path) -> Option<(u64, PathBuf)> {
+    let stem = with_suffix(&link_end(path), MARK);
+    let start = stem.file_name()?.to_str()?;
+    let files = directory_of(&stem).read_dir().ok()?.flatten();
+    let rescues =
+        files.filter_map(|file| Some((file.file_name().to_str()?.strip_prefix(start)?.parse().ok()?, file.path())));
+    // A link dangles once its history was moved back.
+    rescues.filter(|(_, name)| !is_missing(name)).max()
+}
+
+/// Returns the file of the vote history that is configured as `path`: its last rescue, unless that is outdated.
+pub(crate) fn current_history(path: &Path) -> PathBuf {
+    let Some((_, rescued)) = last_rescue(path) else { return path.to_owned() };
+    let is_outdated = match (peek(path), peek(&rescued)) {
+        (Ok(Some(configured)), Ok(Some(rescued))) => configured.supersedes(&rescued),
+        (Err(StoreError::HistoryInUse { .. } | StoreError::OtherVersion { .. }), _) => true,
+        // An unreadable rescue is an error, and no reason to fall back on an old copy.
+        _ => false,
+    };
+    if is_outdated { path.to_owned() } else { rescued }
+}
+
+/// The file of an open vote history.
+#[derive(Debug)]
+pub(in crate::store) struct OpenHistory {
+    open: OpenFile,
+    rescued: Option<PathBuf>,
+    /// The message of a rescue that has failed. No vote may leave after that.
+    loss: Option<String>,
+}
+
+impl OpenHistory {
+    /// Watches the history that is configured as `path`, and was opened as `name`.
+    pub(in crate::store) fn new(file: File, path: &Path, name: &Path) -> Self {
+        Self { open: OpenFile::new(file, path, name), rescued: (name != path).then(|| anchored(name)), loss: None }
+    }
+
+    /// Makes sure that the next start finds all of `log`. Returns a warning while it is not at the configured path.
+    pub(super) fn secure(&mut self, log: &mut LogFile) -> Result<Option<String>, StoreError> {
+        self.loss.clone().map_or(Ok(()), |loss| Err(StoreError::lost(&self.open.path, loss)))?;
+        let is_rescued = self.rescued.as_ref().is_some_and(|name| self.open.has_name(name));
+        let mishap = match self.open.place() {
+            _ if log.is_overwritten() => {
+                let _ = self.open.file.set_len(0); // an empty history signs nothing (D-16)
+                "overwritten"
+            }
+            Place::AtPath if self.rescued.is_none() || self.open.has_name(&self.open.path) => {
+                self.set_rescued(None);
+                return Ok(None);
+            }
+            Place::Elsewhere(name) if !is_rescued => {
+                // With a second name for the same file, the operator can still undo the move.
+                let link = self.new_name();
+                if std::fs::hard_link(&name, &link).or_else(|_| create_link(&name, &link)).is_err() {
+                    return Ok(Some(self.open.moved_to(&name)));
+                }
+                let _ = sync_directory(directory_of(&link));
+                self.set_rescued(Some(link));
+                return Ok(self.warning());
+            }
+            Place::Nowhere if !is_rescued => "deleted, replaced or moved to another disk",
+            _ => return Ok(self.warning()),
+        };
+        if let Err(error) = self.rescue(log) {
+            self.loss = Some(format!(
+                "this vote history was {mishap}, and cannot be written again ({error}). It is lost, and any copy of it \
+                 is stale. Follow \"Signing is disabled\" in RECOVERY.md"
+            ));
+            return self.secure(log);
+        }
+        tracing::error!("the vote history {} was {mishap}; the node has written it again", self.open.path.display());
+        Ok(self.warning())
+    }
+
+    /// Takes the file out of the way of a restore that has not reached it yet. A rename also works on a full disk.
+    pub(in crate::store) fn set_aside(&mut self) {
+        let present = self.rescued.clone().unwrap_or_else(|| link_end(&self.open.path));
+        let name = self.new_name();
+        if self.open.has_name(&present) && rename_durably(&present, &name).is_ok() {
+            self.rescued = Some(name);
+        }
+    }
+
+    /// Continues `log` in a new file. That has its name before its content, so that a kill or a full disk leaves an
+    /// empty history, which disables signing.
+    fn rescue(&mut self, log: &mut LogFile) -> io::Result<()> {
+        let name = self.new_name();
+        let file = match create_durably(directory_of(&name)).and_then(|()| create_private_file(&name)) {
+            // A history may be mounted alone, in a read-only directory.
+            Err(_) if self.open.has_name(&self.open.path) => return log.move_to(&self.open.file),
+            created => created.inspect_err(|_| _ = std::fs::remove_file(&self.open.path))?,
+        };
+        file.try_lock()?;
+        sync_directory(directory_of(&name))?;
+        self.set_rescued(Some(name.clone()));
+        // On a full disk, the old file makes room.
+        log.move_to(&file).or_else(|_| self.open.file.set_len(0).and_then(|()| log.move_to(&file)))?;
+        let new = OpenFile::new(file, &self.open.path, &name);
+        // The old file may have a name that this node cannot find, such as a hard link (D-19).
+        let _ = retire(std::mem::replace(&mut self.open, new).file);
+        Ok(())
+    }
+
+    fn new_name(&self) -> PathBuf {
+        let next = last_rescue(&self.open.path).map_or(0, |(last, _)| last.saturating_add(1));
+        with_suffix(&link_end(&self.open.path), &format!("{MARK}{}", next.max(crate::clock::date().millis() / 1_000)))
+    }
+
+    /// Removes the former name, unless the operator has made the configured path a link to it.
+    fn set_rescued(&mut self, name: Option<PathBuf>) {
+        let former = std::mem::replace(&mut self.rescued, name);
+        if let Some(former) = former.filter(|former| former.file_name() != link_end(&self.open.path).file_name()) {
+            let _ = std::fs::remove_file(former);
+        }
+    }
+
+    fn warning(&self) -> Option<String> {
+        let [name, path] =
+            [self.rescued.as_ref()?, &link_end(&self.open.path)].map(|path| quoted(&path.to_string_lossy()));
+        Some(format!(
+            "files were moved, deleted or overwritten, so the vote history is now {name}. Every start uses that file, \
+             and any copy is stale. Once nothing restores or deletes files any more, run `mv {name} {path}`"
+        ))
+    }
+}
+
+fn retire(file: File) -> Result<(), StoreError> {
+    let mut history = StoredJournal::read_file(StoreFile::History, file)?;
+    let head = history.head.as_ref().and_then(JournalHead::history).cloned();
+    head.map_or(Ok(()), |head| history.update(HistoryHead { is_retired: true, ..head }))
+}

@@ -1,0 +1,109 @@
+//! Saves the data of a node that has lost files, and puts it back at the next start (`STORE.md` D-32).
+//!
+//! The copies get names of their own, since the `cp` or `mv` that took the files may still be running.
+
+use super::blocks::folder::InDirectory;
+use super::blocks::segment::{self, Stored};
+use super::blocks::segments::{Segments, heights_of};
+use super::database::LiveFile;
+use super::directory::{create_durably, failed, remove};
+use super::open_file::Place;
+use super::rename::rename_durably;
+use super::watched_files::{Content, Held};
+use super::{ChainReader, Heights, StoreError, StoreFile, maintenance, suspect_ledger};
+use crate::platform::link_end;
+use std::path::{Path, PathBuf};
+use timecoin_protocol::hash::GenesisHash;
+
+/// Directory with the saved blocks. It stays until a clean stop, in case a restore overwrites them once more.
+pub(crate) const RESCUED_BLOCKS: &str = "recent.rescued";
+/// Number of blocks that share a write, which bounds the memory.
+const COPIED_BLOCKS_MAX: usize = 64;
+
+/// Returns the name of the saved copy of a database, which is on the same disk.
+pub(super) fn copy_of(database: &Path) -> PathBuf {
+    link_end(database).with_extension("rescued")
+}
+
+/// Saves the blocks in memory, and the files that are only open. Returns the outcome for the operator.
+pub(super) fn save<'a>(chain: &ChainReader, dir: &Path, files: impl Iterator<Item = &'a Held>) -> String {
+    let network = chain.blocks.files().network;
+    let target = segments(&dir.join(RESCUED_BLOCKS), network);
+    let _ = create_durably(&dir.join(RESCUED_BLOCKS)); // the copies report a failure
+    let mut blocks = Heights::default();
+    let mut results = vec![copy_blocks(chain.blocks.latest(), &target, &mut blocks)];
+    let mut saved = Vec::new();
+    for held in files {
+        match &held.content {
+            Content::Database { file: StoreFile::Ledger, .. } if held.is_overwritten => {
+                chain.published.database.abandon();
+                suspect_ledger(dir);
+            }
+            Content::Database { .. } if held.is_overwritten => chain.blocks.files().abandon_table(),
+            _ if held.is_overwritten || held.open.place() == Place::AtPath => {}
+            Content::Database { file, disk, .. } => {
+                results.push(copy_database(disk, &copy_of(&held.open.path)).map(|()| saved.push(file.to_string())));
+            }
+            Content::Segment { number, disk, .. } => {
+                let stored = heights_of(*number).filter_map(|height| segment::read(disk, height, network).ok()?);
+                results.push(copy_blocks(stored, &target, &mut blocks));
+            }
+        }
+    }
+    saved.extend((!blocks.is_empty()).then(|| blocks.to_string()));
+    let saved = if saved.is_empty() { "nothing".to_owned() } else { saved.join(", ") };
+    let failure = results.into_iter().find_map(Result::err);
+    let failure = failure.map(|error| format!(" (saving more has failed: {})", crate::failure::root_cause(&error)));
+    format!(
+        "the node was at block {}, and has saved {saved} for its next start{}. Any other blocks of deleted or overwritten \
+         files are lost, unless a peer or a backup has them. Let any copying end, run `timed db repair`, and start the node",
+        chain.tip(),
+        failure.unwrap_or_default()
+    )
+}
+
+/// Puts the saved data of a locked directory in place, and returns whether there is any. Safe to interrupt and repeat.
+pub(super) fn adopt(dir: &Path, network: GenesisHash) -> Result<bool, StoreError> {
+    let databases = [StoreFile::Blocks, StoreFile::Ledger].map(|file| dir.join(file.name()));
+    let databases: Vec<_> = databases.iter().filter(|path| copy_of(path).exists()).collect();
+    for path in &databases {
+        maintenance::save(path)?;
+        rename_durably(&copy_of(path), &link_end(path)).map_err(failed("put back", path))?;
+    }
+    let saved = segments(&dir.join(RESCUED_BLOCKS), network);
+    let stored = saved.numbers()?.into_iter().flat_map(heights_of).filter_map(|height| saved.read(height).ok()?);
+    let mut blocks = Heights::default();
+    copy_blocks(stored, &segments(dir, network), &mut blocks)?;
+    Ok(!databases.is_empty() || !blocks.is_empty())
+}
+
+/// Removes the saved blocks.
+pub(crate) fn forget_rescued(dir: &Path) -> Result<(), StoreError> {
+    remove(&dir.join(RESCUED_BLOCKS))
+}
+
+fn copy_database(database: &LiveFile, copy: &Path) -> Result<(), StoreError> {
+    if copy.exists() {
+        return Ok(());
+    }
+    let part = copy.with_extension("part");
+    remove(&part)?;
+    database.copy_to(&part).inspect_err(|_| _ = remove(&part))?;
+    rename_durably(&part, copy).map_err(failed("write", copy))
+}
+
+fn segments(dir: &Path, network: GenesisHash) -> Segments {
+    Segments::new(Box::new(InDirectory::new(dir)), network)
+}
+
+/// Stores those of the ascending `blocks` that `target` lacks, and notes in `done` all that it then has.
+fn copy_blocks(blocks: impl Iterator<Item = Stored>, target: &Segments, done: &mut Heights) -> Result<(), StoreError> {
+    let is_stored = |block: &Stored| matches!(target.read(block.height), Ok(Some(found)) if found.bytes == block.bytes);
+    let mut blocks = blocks.peekable();
+    while blocks.peek().is_some() {
+        let (old, new): (Vec<_>, Vec<_>) = blocks.by_ref().take(COPIED_BLOCKS_MAX).partition(is_stored);
+        target.replace(&new)?;
+        old.iter().chain(&new).for_each(|block| done.insert(block.height..=block.height));
+    }
+    Ok(())
+}

@@ -1,0 +1,223 @@
+//! Combined accidents with the files of a running validator: it signs nothing twice, and loses nothing without saying
+//! so (`STORE.md` D-32).
+//!
+//! `ACCIDENT_SEEDS=0..200` chooses the drawn cases, and `ACCIDENT_PROGRAMS` a directory with another `timed`.
+#![cfg(target_os = "linux")]
+
+mod case;
+mod site;
+
+use case::{Accident, Case, Ending};
+use site::Site;
+use std::sync::Mutex;
+use timecoin_harness::{Node, can_mount, has_programs, poll, until};
+
+/// Returns a validator that has made a payment final since its backup.
+fn prepare(site: &Site, case: &Case) -> Node {
+    let advance = |node: &Node| site.witness.await_height(node.height() + if case.has_blocks { 2 } else { 0 });
+    if case.has_segments {
+        site.start().unwrap().stop("-TERM");
+        site.shell("timed db migrate").ok();
+    }
+    // The second stop commits both databases, so that they differ from the backup.
+    for script in ["cp -a disk/node backup/", "true"] {
+        let node = site.start().unwrap();
+        advance(&node);
+        node.stop("-TERM");
+        site.shell(script).ok();
+    }
+    let node = site.start().unwrap();
+    node.await_ready();
+    site.pay(&node, 5).ok();
+    until("the payment at the witness", || site.paid(&site.witness) == 5);
+    advance(&node);
+    node
+}
+
+/// Causes the accident, and ends the node once it has noticed.
+fn suffer(site: &Site, case: &Case, mut node: Node) {
+    let script = case.accident.script(&case.files);
+    let before = site.log().len();
+    if case.ending == Ending::FullDisk {
+        node.process.signal("-STOP");
+        site.shell(&format!("{script}; cat /dev/zero >filler || true")).ok();
+        node.process.signal("-CONT");
+    } else {
+        site.shell(&script).ok();
+    }
+    until("a word about the accident", || site.log()[before..].contains("ERROR"));
+    match case.ending {
+        Ending::Remedy | Ending::Stop => node.process.signal("-TERM"),
+        Ending::Kill => node.process.signal("-KILL"),
+        Ending::FullDisk => {}
+    }
+    node.process.wait();
+    site.shell("rm -f disk/filler").ok();
+    if !case.late_files.is_empty() {
+        let restarted = site.start().filter(|_| !case.is_restart_brief);
+        site.shell(&case.accident.script(&case.late_files)).ok();
+        if let Some(mut node) = restarted {
+            node.process.signal("-TERM");
+            node.process.wait();
+        }
+    }
+}
+
+/// Does what the log asks for. Only the ending [`Ending::Remedy`] does more than a start needs.
+fn follow_advice(site: &Site, case: &Case) {
+    if case.accident == Accident::Rename {
+        for file in case.files.iter().chain(&case.late_files) {
+            site.shell(&format!("F=disk/{file}; [ ! -e $F.away ] || {{ rm -rf $F; mv $F.away $F; }}")).ok();
+        }
+    }
+    let log = site.log();
+    let is_remedy = |words: &&str| words.starts_with("mv ") || *words == "timed db repair";
+    // Even the commands of outdated messages must do no harm.
+    for remedy in log.split('`').filter(is_remedy).filter(|_| case.ending == Ending::Remedy) {
+        site.shell(remedy);
+    }
+}
+
+/// Waits until the validator signs again, and checks what it signs. Returns its reason if it does not sign.
+fn resume(site: &Site, case: &Case, top: u64) -> Result<(), String> {
+    let repaired = || site.log().contains("`timed db repair").then(|| site.shell("timed db repair"));
+    let node = site.start().or_else(|| repaired().and_then(|_| site.start())).ok_or("it does not start")?;
+    let assert_one_chain = || {
+        let logs = site.log() + &site.network.log("witness");
+        assert!(!logs.contains("there are two histories"), "signed twice: a node has found a fork");
+    };
+    poll(|| {
+        assert_one_chain();
+        let status = site.ask(&node, "masternodestatus").out;
+        // Three validators decide a lost block again.
+        let is_block_lost =
+            case.validators == 1 && status.contains(&format!("needs block {}", site.witness.height() + 1));
+        match status {
+            status if status.contains("\"disabled\"") || is_block_lost => Ok(Err(status)),
+            status if status.contains("\"enabled\"") && node.is_ready() => Ok(Ok(())),
+            status => Err(status),
+        }
+    })?;
+    let payment = site.pay(&node, 6);
+    until("further blocks", || {
+        assert_one_chain();
+        !case.has_blocks || node.try_metric("timecoin_block_height") > Some(top + 1)
+    });
+    let [own, seen] = [&node, &site.witness].map(|node| site.ask(node, &format!("getblockhash {top}")));
+    assert!(own.code != 0 || own.out == seen.out, "signed twice: block {top}");
+    payment.ok();
+    assert!(site.paid(&node) == 11, "signed twice: the first payment is gone");
+    until("both payments at the witness", || site.paid(&site.witness) == 11);
+    site.witness.await_height(node.height());
+    Ok(())
+}
+
+/// Returns whether the validator signs again.
+fn check(case: &Case) -> bool {
+    if case.ending == Ending::FullDisk && !(can_mount() && has_programs(&["nsenter"])) {
+        return true;
+    }
+    let mut site = Site::new(case);
+    suffer(&site, case, prepare(&site, case));
+    let (told, top) = (site.log(), site.witness.height());
+    follow_advice(&site, case);
+    // On a copy, so that the start must do without this repair, and no peer has helped yet.
+    let copy = "rm -rf copy; cp -aL disk/node/data copy; timed db repair --data-dir copy >&2";
+    let stats = site.shell(&format!("{copy}; timed --json db stats --data-dir copy"));
+    let kept = if stats.code == 0 { stats.json()["last_block"].as_u64().unwrap_or_default() } else { 0 };
+    if case.is_exported && site.shell("timed history export moved").code == 0 {
+        site.home = "standby";
+        site.shell("mkdir standby; cp -a backup/node/data standby/; timed history import moved").ok();
+    }
+    let resumed = resume(&site, case, top);
+    for node in site.others.iter().chain([&site.witness]) {
+        let offenders = ["accused", "removed"].map(|it| node.metric(&format!("timecoin_offenders{{state=\"{it}\"}}")));
+        assert_eq!(offenders, [0, 0], "signed twice: a node has evidence");
+    }
+
+    // A node that has ended can neither save a file, nor report it.
+    let has_seen_all = case.late_files.is_empty();
+    let could_save = has_seen_all && matches!(case.ending, Ending::Remedy | Ending::Stop);
+    let is_loss_told = ["are lost", "may be lost"].iter().any(|words| told.contains(words));
+    assert!(kept >= top || is_loss_told || !has_seen_all, "lost untold: {kept} of {top} blocks are left");
+    assert!(
+        kept >= top || !could_save || !case.accident.spares_content(),
+        "not saved: {kept} of {top} blocks are left"
+    );
+    if let Err(reason) = &resumed {
+        let lacks_block = reason.contains("needs block") && (case.is_exported || !could_save);
+        let lacks_history = case.ending == Ending::FullDisk && told.contains("It is lost");
+        assert!(lacks_block || lacks_history, "halted: {reason}");
+    }
+    resumed.is_ok()
+}
+
+#[test]
+fn drawn_accidents_make_no_validator_sign_twice_d_32() {
+    let seeds = std::env::var("ACCIDENT_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
+    let (first, end) = seeds.split_once("..").expect("a range such as 0..200");
+    let seeds = Mutex::new(first.parse::<u64>().unwrap()..end.parse().unwrap());
+    let has_failed = |seed: &u64| {
+        let case = Case::draw(*seed);
+        let outcome = std::panic::catch_unwind(|| check(&case));
+        println!("seed {seed}: signs again: {:?}; {case:?}", outcome.as_ref().ok());
+        outcome.is_err()
+    };
+    let work = || std::iter::from_fn(|| seeds.lock().unwrap().next()).filter(has_failed).collect::<Vec<_>>();
+    let failed = std::thread::scope(|scope| [(); 3].map(|()| scope.spawn(work)).map(|it| it.join().unwrap()).concat());
+    assert!(failed.is_empty(), "failed seeds: {failed:?}");
+}
+
+fn restore(files: &[&'static str]) -> Case {
+    Case {
+        validators: 1,
+        has_blocks: true,
+        has_segments: false,
+        accident: Accident::Overwrite,
+        files: files.to_vec(),
+        late_files: Vec::new(),
+        is_restart_brief: true,
+        ending: Ending::Remedy,
+        is_exported: false,
+    }
+}
+
+/// Regression test: the history was to be written again by a turn, which waited for the overwritten databases.
+#[test]
+fn a_sole_validator_goes_on_after_a_backup_was_copied_over_it_d_32() {
+    assert!(check(&restore(&["node"])));
+}
+
+#[test]
+fn a_restore_that_outlasts_a_restart_misses_the_history_d_32() {
+    assert!(check(&Case { late_files: vec!["node"], ending: Ending::Stop, ..restore(&["node/data/ledger.redb"]) }));
+}
+
+/// Regression test: the node held the only copy of its last blocks until it was stopped.
+#[test]
+fn blocks_that_move_to_another_disk_outlast_a_stop_d_32() {
+    let case = restore(&["node/data/blocks"]);
+    assert!(check(&Case { accident: Accident::Relocate, has_segments: true, ending: Ending::Stop, ..case }));
+}
+
+/// Regression test: the standby got the stale copy, and made a second spend of a coin final.
+#[test]
+fn an_export_takes_the_rescued_history_d_32() {
+    let case = Case { accident: Accident::Replace, has_blocks: false, ..restore(&["node/history"]) };
+    assert!(check(&Case { ending: Ending::Stop, is_exported: true, ..case }));
+}
+
+#[test]
+fn no_command_trusts_a_history_that_a_start_would_call_stale_d_16_d_33() {
+    // Only `last.signed` exposes the first copy, and only the blocks the second.
+    for (has_blocks, files) in [(false, &["node/history"][..]), (true, &["node/history", "node/data/last.signed"])] {
+        let case = Case { has_blocks, ..restore(files) };
+        let site = Site::new(&case);
+        prepare(&site, &case).stop("-TERM");
+        site.shell(&format!("cp -p disk/node/history real; {}", case.accident.script(files))).ok();
+        site.shell("timed history export moved").fails_with("is an old copy");
+        assert_eq!(site.shell("timed --json history show").ok().json()["signing"], "disabled");
+        assert!(site.shell("timed db verify").err.contains("is an old copy"));
+        site.shell("mv real disk/node/history; timed history export moved").ok();
+    }
+}

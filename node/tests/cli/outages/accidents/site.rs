@@ -1,0 +1,95 @@
+//! A validator with its files in `disk/node`, without which nothing becomes final, and a follower as its witness.
+
+use super::case::{Case, Ending};
+use crate::outages::LONG_EPOCH;
+use std::fs::{File, read_to_string};
+use std::process::Command;
+use timecoin_harness::{NetworkDirectory, Node, Process, Ran, command, installed_path, run, text};
+
+const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
+
+pub struct Site {
+    pub witness: Node,
+    pub others: Vec<Node>,
+    /// A process that keeps the mount namespace in which `disk/` is small.
+    mounts: Option<Process>,
+    pub network: NetworkDirectory,
+    /// The directory with the validator's history and data.
+    pub home: &'static str,
+}
+
+impl Site {
+    pub fn new(case: &Case) -> Self {
+        let block_ms = if case.has_blocks { 300 } else { 600_000 };
+        let network = NetworkDirectory::with_blocks(case.validators, block_ms, LONG_EPOCH);
+        let witness = Node::start(network.timed("witness").arg("--set=rpc.cookie_file="));
+        let others =
+            (2..=case.validators).map(|number| witness.join(network.timed(&format!("node-{number}")))).collect();
+        let mut site = Self { witness, others, mounts: None, network, home: "disk/node" };
+        if case.ending == Ending::FullDisk {
+            let mount =
+                "mkdir disk; exec unshare -m sh -ec 'mount -t tmpfs -o size=320m disk disk; echo; exec sleep 1h'";
+            let mounts = Process::start(&mut site.command(mount));
+            site.mounts.insert(mounts).line().unwrap();
+        }
+        site.shell("mkdir -p disk/node backup; mv node-1/validator.key.history disk/node/history").ok();
+        site
+    }
+
+    fn command(&self, script: &str) -> Command {
+        let mut shell = command("env");
+        if let Some(mounts) = &self.mounts {
+            shell.args(["nsenter", "--mount", "--target", &mounts.id().to_string()]);
+        }
+        shell.args(["bash", "-euc", &format!("cd \"$0\"; {script}"), text(&self.network.path(""))]);
+        let programs = std::env::var("ACCIDENT_PROGRAMS").map(|dir| dir + ":").unwrap_or_default();
+        shell.env("PATH", programs + &installed_path());
+        shell.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
+        shell.envs([
+            ("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0"),
+            ("TIMED_NETWORK__BOOTSTRAP", self.witness.address()),
+            ("TIMED_NODE__GENESIS", "genesis.toml"),
+            ("TIMED_NODE__DATA_DIR", &format!("{}/data", self.home)),
+            ("TIMED_VALIDATOR__KEY_FILE", "node-1/validator.key"),
+            ("TIMED_VALIDATOR__HISTORY_FILE", &format!("{}/history", self.home)),
+        ]);
+        shell
+    }
+
+    pub fn shell(&self, script: &str) -> Ran {
+        run(&mut self.command(script))
+    }
+
+    /// Starts the validator, unless it refuses.
+    pub fn start(&self) -> Option<Node> {
+        let log = File::options().append(true).create(true).open(self.network.path("node-1/node.log")).unwrap();
+        // With a new peer id, no peer waits for the connection of a killed run to time out.
+        let timed = "exec timed --json run --set rpc.cookie_file= --set node.key_file=$$.key";
+        let mut process = Process::start(self.command(timed).stderr(log));
+        let ready = serde_json::from_str::<serde_json::Value>(&process.line()?).unwrap();
+        (ready["event"] == "ready").then_some(Node { process, ready })
+    }
+
+    /// Returns the log of all runs of the validator.
+    pub fn log(&self) -> String {
+        read_to_string(self.network.path("node-1/node.log")).unwrap()
+    }
+
+    pub fn ask(&self, node: &Node, arguments: &str) -> Ran {
+        self.shell(&format!("time-cli --rpc {} {arguments}", node.rpc()))
+    }
+
+    /// Pays from a wallet without memory, which spends a coin again if the node has forgotten the first payment.
+    pub fn pay(&self, node: &Node, amount: u8) -> Ran {
+        self.ask(
+            node,
+            &format!("--mnemonic-file mnemonic.txt --state-dir wallet-{amount} send {PAYEE} {amount} --wait 60"),
+        )
+    }
+
+    /// Returns the final balance of the payee, in TIME.
+    pub fn paid(&self, node: &Node) -> u64 {
+        let balance = self.ask(node, &format!("getbalance {PAYEE}")).ok().json();
+        balance["final"].as_u64().unwrap() / 100_000_000
+    }
+}
