@@ -6,18 +6,14 @@
 use crate::bounds::DISK_CHECK_INTERVAL_MS;
 use crate::config::read_genesis;
 use crate::platform::anchored;
-use crate::store::{LAST_SIGNED_FILE, LOCK_FILE, SegmentListing};
+use crate::store::SegmentListing;
 use crate::view::View;
 use crate::wallet::read_key;
-use std::fs::Permissions;
+use std::fs::{Metadata, Permissions};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio_util::sync::CancellationToken;
-
-/// The other entries of a data directory.
-const RECREATED: [&str; 7] =
-    [LOCK_FILE, LAST_SIGNED_FILE, "journal.log", "ledger.reserve", "peers.json", "role.json", "snapshots"];
 
 /// The use of a file that the node does not keep writing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +23,6 @@ pub(super) enum Purpose {
     Genesis,
     Configuration,
     Cookie,
-    /// The node does without it, so its loss is only logged.
-    Recreated,
 }
 
 impl Purpose {
@@ -38,7 +32,7 @@ impl Purpose {
             Self::ValidatorKey => (view.validator == Some(read_key(path)?.public()), "key"),
             Self::NodeKey => (view.peer_id == super::keypair(&read_key(path)?)?.public().to_peer_id(), "key"),
             Self::Genesis => (view.genesis_hash == read_genesis(path)?.hash(), "network"),
-            Self::Configuration | Self::Cookie | Self::Recreated => return Ok(()),
+            Self::Configuration | Self::Cookie => return Ok(()),
         };
         if is_same { Ok(()) } else { Err(format!("{} was replaced, and has another {content}", path.display()).into()) }
     }
@@ -53,7 +47,6 @@ impl Purpose {
             Self::NodeKey => "put it back, or the node has another peer id after its next start",
             Self::Genesis | Self::Configuration => "put it back before the next start",
             Self::Cookie => "RPC clients need its password, so put it back or restart the node",
-            Self::Recreated => "the node runs on, and recreates it after its next start at the latest",
         }
     }
 }
@@ -70,7 +63,7 @@ struct Needed {
 impl Needed {
     fn check(&mut self, view: &View) {
         // A key may come through a pipe, which can be read only once.
-        let found = self.path.metadata().ok().filter(|file| file.is_file() || file.is_dir());
+        let found = self.path.metadata().ok().filter(Metadata::is_file);
         let stamp = found.map(|file| (file.modified().ok(), file.len(), file.permissions()));
         let before = std::mem::replace(&mut self.stamp, stamp);
         let is_first_sight = before.is_none() && self.warning.is_none();
@@ -85,7 +78,6 @@ impl Needed {
         let warning = mishap.map(|mishap| format!("{mishap}; {}", self.purpose.remedy()));
         match &warning {
             _ if warning == self.warning => {}
-            Some(warning) if self.purpose == Purpose::Recreated => tracing::warn!("{warning}"),
             Some(warning) => tracing::error!("{warning}"),
             None => tracing::info!("{} is in its place again", self.path.display()),
         }
@@ -102,9 +94,7 @@ pub(super) struct FileMonitor {
 
 impl FileMonitor {
     /// Takes the first look. A file that does not exist yet is watched from when it appears.
-    pub(super) fn new(view: Arc<View>, mut files: Vec<(PathBuf, Purpose)>) -> Self {
-        files
-            .extend(view.chain.dir().iter().flat_map(|dir| RECREATED.map(|name| (dir.join(name), Purpose::Recreated))));
+    pub(super) fn new(view: Arc<View>, files: Vec<(PathBuf, Purpose)>) -> Self {
         let needed = files.into_iter().map(|(path, purpose)| Needed {
             path: anchored(&path),
             purpose,
@@ -129,12 +119,11 @@ impl FileMonitor {
     fn checked(mut self) -> Self {
         let view = &self.view;
         view.chain.check_segments(&mut self.segments);
-        // If the whole directory is gone, its lesser files would bury the remedy.
+        // If the whole directory is gone, its cookie would bury the remedy.
         let has_data = view.chain.dir().is_some_and(Path::exists);
-        let is_due = |file: &&mut Needed| has_data || !matches!(file.purpose, Purpose::Cookie | Purpose::Recreated);
+        let is_due = |file: &&mut Needed| has_data || file.purpose != Purpose::Cookie;
         self.needed.iter_mut().filter(is_due).for_each(|file| file.check(view));
-        let needed = self.needed.iter().filter(|file| file.purpose != Purpose::Recreated);
-        view.disks.missing_files.store(Arc::new(needed.filter_map(|file| file.warning.clone()).collect()));
+        view.disks.missing_files.store(Arc::new(self.needed.iter().filter_map(|file| file.warning.clone()).collect()));
         self
     }
 }

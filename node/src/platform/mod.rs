@@ -88,11 +88,12 @@ pub(crate) fn anchored(path: &Path) -> PathBuf {
     path.ancestors().find(|start| start.ends_with("..")).and_then(resolve).unwrap_or(path)
 }
 
-/// Returns the name to which `path` is a link, or `path`. That name need not exist.
-pub(crate) fn link_end(path: &Path) -> PathBuf {
+/// Returns the name to which `path` is a link, or `path`. That name need not exist. Renaming onto a link would
+/// replace the link.
+pub(crate) fn link_target(path: &Path) -> PathBuf {
     /// The limit of Linux, which ends a loop.
     const LINKS_MAX: usize = 40;
-    let next = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
+    let next = |link: &PathBuf| Some(anchored(&link.parent()?.join(link.read_link().ok()?)));
     std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).last().unwrap_or_default()
 }
 

@@ -159,11 +159,6 @@ pub(super) fn is_missing(path: &Path) -> bool {
     path.metadata().is_err_and(|error| error.kind() != ErrorKind::PermissionDenied)
 }
 
-/// Returns the file to which `path` is a link, or `path`. Renaming onto a link would replace the link.
-pub(super) fn link_target(path: &Path) -> PathBuf {
-    path.canonicalize().ok().filter(|_| path.is_symlink()).unwrap_or_else(|| path.to_owned())
-}
-
 /// Removes a file, or a directory with its content, if it exists.
 pub(super) fn remove(path: &Path) -> Result<(), StoreError> {
     let removed = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };

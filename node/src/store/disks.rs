@@ -1,9 +1,9 @@
 //! The disks of a data directory, and the space that is held back on them (`STORE.md` D-23).
 
-use super::directory::{STORE_FILES, link_target};
+use super::directory::STORE_FILES;
 use super::{SEGMENT_FOLDER, StoreFile};
 use crate::bounds::DISK_FREE_BYTES_MIN;
-use crate::platform::{free_bytes, is_same_disk};
+use crate::platform::{free_bytes, is_same_disk, link_target};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

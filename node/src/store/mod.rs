@@ -78,9 +78,9 @@ pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
 pub(crate) use journal::history_files::{check_history, is_older_copy, peek_history};
+pub(crate) use journal::open_history::current_history;
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
-pub(crate) use journal::{last_signed::LAST_SIGNED_FILE, open_history::current_history};
 pub use ledger::LedgerStore;
 pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;

@@ -11,7 +11,7 @@ use super::open_file::Place;
 use super::rename::rename_durably;
 use super::watched_files::{Content, Held};
 use super::{ChainReader, Heights, StoreError, StoreFile, maintenance, suspect_ledger};
-use crate::platform::link_end;
+use crate::platform::link_target;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::hash::GenesisHash;
 
@@ -22,7 +22,7 @@ const COPIED_BLOCKS_MAX: usize = 64;
 
 /// Returns the name of the saved copy of a database, which is on the same disk.
 pub(super) fn copy_of(database: &Path) -> PathBuf {
-    link_end(database).with_extension("rescued")
+    link_target(database).with_extension("rescued")
 }
 
 /// Saves the blocks in memory, and the files that are only open. Returns the outcome for the operator.
@@ -68,7 +68,7 @@ pub(super) fn adopt(dir: &Path, network: GenesisHash) -> Result<bool, StoreError
     let databases: Vec<_> = databases.iter().filter(|path| copy_of(path).exists()).collect();
     for path in &databases {
         maintenance::save(path)?;
-        rename_durably(&copy_of(path), &link_end(path)).map_err(failed("put back", path))?;
+        rename_durably(&copy_of(path), &link_target(path)).map_err(failed("put back", path))?;
     }
     let saved = segments(&dir.join(RESCUED_BLOCKS), network);
     let stored = saved.numbers()?.into_iter().flat_map(heights_of).filter_map(|height| saved.read(height).ok()?);

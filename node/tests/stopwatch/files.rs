@@ -242,8 +242,7 @@ fn a_validator_misses_the_files_of_its_next_start_and_writes_no_key_d_32() {
     }
     let lesser = ["LOCK", "last.signed", "ledger.reserve", "role.json"];
     operator.shell(&format!("cd node-1/data; rm {}", lesser.join(" "))).ok();
-    let is_logged = |name| read_to_string(operator.network.path("log")).unwrap().contains(&format!("{name} was moved"));
-    until("a line for each", || lesser.into_iter().all(is_logged));
+    operator.await_calm();
     operator.restart();
     operator.shell(&format!("cd node-1/data; ls {}", lesser.join(" "))).ok();
 }

@@ -13,11 +13,11 @@ pub(super) use live::LiveFile;
 pub(super) use page::checksum;
 pub(super) use scratch::Scratch;
 
-use super::directory::link_target;
 use super::file_lock::FileLock;
 use super::rename::rename_durably;
 use super::{StoreError, StoreFile};
 use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
+use crate::platform::link_target;
 use checked::Checked;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, DatabaseError, Durability, StorageBackend, WriteTransaction};

@@ -3,7 +3,7 @@
 use super::history::{HistoryAt, HistoryHead};
 use super::open_history::current_history;
 use super::{Exported, JournalHead, Owner, Provenance, StoredJournal};
-use crate::platform::{link_end, with_suffix};
+use crate::platform::{link_target, with_suffix};
 use crate::store::database::Scratch;
 use crate::store::directory::remove;
 use crate::store::rename::rename_durably;
@@ -150,7 +150,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     read_exported(&part)?;
     if at.path != *configured {
         // A stale copy there would come to life if the retired history were removed.
-        remove(&link_end(configured))?;
+        remove(&link_target(configured))?;
     }
     history.update(HistoryHead { is_retired: true, ..head.clone() })?;
     name_export(&part, to, head)

@@ -19,7 +19,7 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
 
 /// Name of the note in the data directory.
-pub(crate) const LAST_SIGNED_FILE: &str = "last.signed";
+const LAST_SIGNED_FILE: &str = "last.signed";
 
 /// The history's tip, the entry's number, and a checksum.
 type Fields = [[u8; 8]; 3];

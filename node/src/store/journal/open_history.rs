@@ -9,7 +9,7 @@
 use super::history::HistoryHead;
 use super::log_file::LogFile;
 use super::{JournalHead, StoredJournal, history_files::peek};
-use crate::platform::{anchored, create_link, create_private_file, link_end, with_suffix};
+use crate::platform::{anchored, create_link, create_private_file, link_target, with_suffix};
 use crate::store::directory::{create_durably, is_missing};
 use crate::store::open_file::{OpenFile, Place};
 use crate::store::rename::rename_durably;
@@ -24,7 +24,7 @@ const MARK: &str = ".rescued-";
 
 /// Returns the number and the name of the last rescue of the history at `path`.
 fn last_rescue(path: &Path) -> Option<(u64, PathBuf)> {
-    let stem = with_suffix(&link_end(path), MARK);
+    let stem = with_suffix(&link_target(path), MARK);
     let start = stem.file_name()?.to_str()?;
     let files = directory_of(&stem).read_dir().ok()?.flatten();
     let rescues =
@@ -99,7 +99,7 @@ impl OpenHistory {
 
     /// Takes the file out of the way of a restore that has not reached it yet. A rename also works on a full disk.
     pub(in crate::store) fn set_aside(&mut self) {
-        let present = self.rescued.clone().unwrap_or_else(|| link_end(&self.open.path));
+        let present = self.rescued.clone().unwrap_or_else(|| link_target(&self.open.path));
         let name = self.new_name();
         if self.open.has_name(&present) && rename_durably(&present, &name).is_ok() {
             self.rescued = Some(name);
@@ -128,20 +128,23 @@ impl OpenHistory {
 
     fn new_name(&self) -> PathBuf {
         let next = last_rescue(&self.open.path).map_or(0, |(last, _)| last.saturating_add(1));
-        with_suffix(&link_end(&self.open.path), &format!("{MARK}{}", next.max(crate::clock::date().millis() / 1_000)))
+        with_suffix(
+            &link_target(&self.open.path),
+            &format!("{MARK}{}", next.max(crate::clock::date().millis() / 1_000)),
+        )
     }
 
     /// Removes the former name, unless the operator has made the configured path a link to it.
     fn set_rescued(&mut self, name: Option<PathBuf>) {
         let former = std::mem::replace(&mut self.rescued, name);
-        if let Some(former) = former.filter(|former| former.file_name() != link_end(&self.open.path).file_name()) {
+        if let Some(former) = former.filter(|former| former.file_name() != link_target(&self.open.path).file_name()) {
             let _ = std::fs::remove_file(former);
         }
     }
 
     fn warning(&self) -> Option<String> {
         let [name, path] =
-            [self.rescued.as_ref()?, &link_end(&self.open.path)].map(|path| quoted(&path.to_string_lossy()));
+            [self.rescued.as_ref()?, &link_target(&self.open.path)].map(|path| quoted(&path.to_string_lossy()));
         Some(format!(
             "files were moved, deleted or overwritten, so the vote history is now {name}. Every start uses that file, \
              and any copy is stale. Once nothing restores or deletes files any more, run `mv {name} {path}`"

@@ -4,7 +4,7 @@ use super::history::{HistoryAt, HistoryHead, Voted};
 use super::history_files::{create_file, open_file};
 use super::last_signed::exposed_tip;
 use super::{JournalHead, StoredJournal};
-use crate::platform::{link_end, with_suffix};
+use crate::platform::{link_target, with_suffix};
 use crate::store::remains::Remains;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
@@ -97,7 +97,7 @@ impl OldHistory {
     pub(crate) fn renew(self, new: GenesisHash) -> Result<(), StoreError> {
         let Self { at, journal, .. } = self;
         let failed = |source| StoreError::Io { what: "replace the vote history", path: at.path.clone(), source };
-        let path = link_end(&at.path);
+        let path = link_target(&at.path);
         let part = with_suffix(&path, ".part");
         if part.exists() {
             std::fs::remove_file(&part).map_err(failed)?;
@@ -106,7 +106,7 @@ impl OldHistory {
         // Bind it before it gets its name, so that it can never sign on the old network.
         open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
         drop(journal); // Windows cannot replace an open file
-        let old = link_end(&at.current().path);
+        let old = link_target(&at.current().path);
         rename_durably(&part, &path).map_err(failed)?;
         if old == path { Ok(()) } else { std::fs::remove_file(old).map_err(failed) }
     }

@@ -2,12 +2,13 @@
 
 use super::Maintenance;
 use super::saved::save;
+use crate::platform::link_target;
 use crate::store::blocks::folder::name_of;
 use crate::store::blocks::segment::{PAGE_BYTES, is_index_readable};
 use crate::store::blocks::{BlockFiles, table};
 use crate::store::database::schema::{BLOCKS_VERSION, META, META_GENESIS, META_SCHEMA};
 use crate::store::database::{DatabaseFile, Scratch, raw};
-use crate::store::directory::{failed, link_target, remove};
+use crate::store::directory::{failed, remove};
 use crate::store::ledger::tables::decode;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};

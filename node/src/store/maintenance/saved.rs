@@ -1,8 +1,8 @@
 //! Keeps the files that a repair replaces, as `NAME.saved-N` on the same disk (`STORE.md` D-22).
 
 use super::Maintenance;
-use crate::platform::with_suffix;
-use crate::store::directory::{STORE_FILES, failed, link_target, remove};
+use crate::platform::{link_target, with_suffix};
+use crate::store::directory::{STORE_FILES, failed, remove};
 use crate::store::rename::rename_durably;
 use crate::store::{SEGMENT_FOLDER, StoreError};
 use crate::wallet::{directory_of, sync_directory};

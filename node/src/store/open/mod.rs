@@ -310,6 +310,10 @@ impl Files {
         let mut past = past_of(journal.filled_head()?.history());
         if fit == Fit::Ahead {
             past.doubt = Some(Cause::NewerThanBlocks);
+            let (first, last) = (tip.next(), journal.filled_head()?.tip);
+            tracing::warn!(
+                "the data lacks blocks {first} to {last}, which are lost unless a peer or a backup has them"
+            );
         }
         let (journal, log) = journal.opened(Arc::clone(&blocks), lock, last_signed)?;
         let records = replay::records(&blocks, log, state.height)?;

@@ -1,4 +1,6 @@
 use super::*;
+use crate::store::blocks::folder::InDirectory;
+use crate::store::{DirectoryLock, SegmentFolder, segment_files};
 use timecoin_harness::{command, run};
 
 #[test]
@@ -31,4 +33,16 @@ fn an_open_file_is_followed_to_its_new_name_d_32() {
         };
         assert!(found.starts_with(expected), "{mishap}: {found}");
     }
+}
+
+#[test]
+fn segments_are_read_and_created_in_their_renamed_directory_d_32() {
+    let home = tempfile::tempdir().unwrap();
+    let [dir, away] = ["data", "away"].map(|name| home.path().join(name));
+    let folder = InDirectory::locked(&DirectoryLock::acquire(&dir).unwrap().into());
+    folder.create(0).unwrap();
+    std::fs::rename(&dir, &away).unwrap();
+    (1..4).for_each(|number| drop(folder.create(number).unwrap()));
+    assert!(folder.open(0).unwrap().is_some() && !dir.exists());
+    assert_eq!(segment_files(&away).unwrap().len(), 4);
 }

@@ -5,10 +5,11 @@
 use super::file::{SnapshotError, SnapshotFile, Summary};
 use super::retained::{SUFFIX_UNFINISHED, files_in};
 use super::trust::Trust;
+use crate::platform::link_target;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, META, layout_of, write_network};
 use crate::store::database::{DatabaseFile, durable_write};
-use crate::store::directory::{DirectoryLock, failed, link_target, remove};
+use crate::store::directory::{DirectoryLock, failed, remove};
 use crate::store::ledger::base::{Base, EarlierRun};
 use crate::store::ledger::checkpoint;
 use crate::store::ledger::rebuild::bring_up;

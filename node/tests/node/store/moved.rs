@@ -121,6 +121,34 @@ fn a_vote_that_follows_the_deletion_of_its_history_survives_a_crash_d_32() {
     assert!(running.reader.transaction(&paid).unwrap().is_some());
 }
 
+/// Version 0.5.0 counted its rescues from 1, and left links that dangle once their remedy was followed.
+#[cfg(unix)]
+#[test]
+fn a_start_takes_the_further_one_of_a_history_and_its_rescue_d_32() {
+    let stopped = Stopped::at(3);
+    let path = &stopped.history.path;
+    let rescued = |number: u8| format!("{}.rescued-{number}", path.display());
+    let old = fs::read(path).unwrap();
+    run_to(&stopped, 6);
+    fs::write(rescued(1), &old).unwrap();
+    std::os::unix::fs::symlink("moved-back", rescued(2)).unwrap();
+    run_to(&stopped, 9);
+    fs::rename(path, rescued(1)).unwrap();
+    fs::write(path, &old).unwrap();
+    run_to(&stopped, 12);
+    assert!(fs::read(path).unwrap() == old);
+}
+
+#[test]
+fn a_rescue_that_was_cut_short_disables_signing_at_every_start_d_32() {
+    let stopped = Stopped::at(3);
+    fs::write(format!("{}.rescued-7", stopped.history.path.display()), "").unwrap();
+    for _ in 0..2 {
+        let signing = start(&stopped).consensus.engine().signing();
+        assert!(matches!(signing, Signing::Disabled(_)), "{signing:?}");
+    }
+}
+
 /// The key has no vote here, so no block could show that the backup is stale.
 #[test]
 fn only_the_first_start_after_an_import_accepts_newer_blocks_d_19() {

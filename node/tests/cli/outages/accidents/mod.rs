@@ -135,11 +135,13 @@ fn check(case: &Case) -> bool {
         assert_eq!(offenders, [0, 0], "signed twice: a node has evidence");
     }
 
-    // A node that has ended can neither save a file, nor report it.
-    let has_seen_all = case.late_files.is_empty();
-    let could_save = has_seen_all && matches!(case.ending, Ending::Remedy | Ending::Stop);
-    let is_loss_told = ["are lost", "may be lost"].iter().any(|words| told.contains(words));
-    assert!(kept >= top || is_loss_told || !has_seen_all, "lost untold: {kept} of {top} blocks are left");
+    // Other validators can decide one more block with the node's last vote.
+    let top = top.saturating_sub(u64::from(case.validators > 1));
+    // A node that has ended cannot save a file, so its next start must report the loss.
+    let could_save = case.late_files.is_empty() && matches!(case.ending, Ending::Remedy | Ending::Stop);
+    let reports = if could_save { told.clone() } else { site.log() };
+    let is_loss_told = ["are lost", "may be lost"].iter().any(|words| reports.contains(words));
+    assert!(kept >= top || is_loss_told, "lost untold: {kept} of {top} blocks are left");
     assert!(
         kept >= top || !could_save || !case.accident.spares_content(),
         "not saved: {kept} of {top} blocks are left"
@@ -190,7 +192,8 @@ fn a_sole_validator_goes_on_after_a_backup_was_copied_over_it_d_32() {
 
 #[test]
 fn a_restore_that_outlasts_a_restart_misses_the_history_d_32() {
-    assert!(check(&Case { late_files: vec!["node"], ending: Ending::Stop, ..restore(&["node/data/ledger.redb"]) }));
+    let case = Case { has_blocks: false, ..restore(&["node/data/ledger.redb"]) };
+    assert!(check(&Case { late_files: vec!["node"], ending: Ending::Stop, ..case }));
 }
 
 /// Regression test: the node held the only copy of its last blocks until it was stopped.
@@ -205,6 +208,28 @@ fn blocks_that_move_to_another_disk_outlast_a_stop_d_32() {
 fn an_export_takes_the_rescued_history_d_32() {
     let case = Case { accident: Accident::Replace, has_blocks: false, ..restore(&["node/history"]) };
     assert!(check(&Case { ending: Ending::Stop, is_exported: true, ..case }));
+}
+
+#[test]
+fn mounts_are_no_accident_and_a_history_that_is_mounted_alone_is_rescued_in_place_d_32() {
+    if !(can_mount() && has_programs(&["nsenter"])) {
+        return;
+    }
+    let case = Case { has_segments: true, ending: Ending::FullDisk, ..restore(&[]) };
+    let site = Site::new(&case);
+    prepare(&site, &case).stop("-TERM");
+    let mounts = "cd disk; mv node lower; mkdir -p upper work node/data; touch node/history
+        mount --bind -o ro node node; mount --bind lower/history node/history
+        mount -t overlay data -o lowerdir=lower/data,upperdir=upper,workdir=work node/data";
+    site.shell(mounts).ok();
+    let mut node = site.start().unwrap();
+    node.await_blocks(3);
+    assert!(!site.log().contains("ERROR"));
+    site.shell("cp backup/node/history disk/node/").ok();
+    site.network.await_log("node-1", "has written it again");
+    node.await_blocks(2);
+    node.process.kill();
+    resume(&site, &case, site.witness.height()).unwrap();
 }
 
 #[test]
