@@ -54,7 +54,7 @@ def main(arguments: list[str]) -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    listed = [f"  {name:20}{one.summary}{' Needs --old.' * one.needs_old}" for name, one in catalogue().items()]
+    listed = [f"  {name:23}{one.summary}{' Needs --old.' * one.needs_old}" for name, one in catalogue().items()]
     parser = argparse.ArgumentParser(
         prog="testnet/lab/run",
         usage="%(prog)s [OPTIONS] BIN_DIR (SCENARIO... | --all)",
@@ -118,7 +118,7 @@ def _play_all(options: Options, scenarios: list[Scenario]) -> list[Status]:
         names = {pool.submit(_play, options, one): one.name for one in scenarios}
         for future in as_completed(names):
             result = future.result()
-            print(f"{names[future]:20}{result.status.value:13}{result.figure}", flush=True)
+            print(f"{names[future]:23}{result.status.value:13}{result.figure}", flush=True)
             statuses.append(result.status)
     return statuses
 

@@ -38,7 +38,7 @@ def _play(job: Job) -> Result:
     threading.Thread(target=_end_with_runner, daemon=True).start()
     try:
         old_bin_dir = Path(job.old_bin_dir) if job.old_bin_dir else None
-        verdict = scenario.play(Lab(Path(job.bin_dir), old_bin_dir, job.log_level))
+        verdict = scenario.play(Lab(Path(job.bin_dir), old_bin_dir, job.log_level, only_quic=scenario.only_quic))
     finally:
         signal.alarm(0)
         if job.logs_dir:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from netlab.errors import LabError, need
 from netlab.internet import Internet
-from netlab.node import GENESIS, JsonObject, Node
+from netlab.node import GENESIS, QUIC, JsonObject, Node
 from netlab.shell import WORK, run, spawn
 from netlab.sites import Site
 from netlab.timing import after, wait
@@ -17,7 +17,8 @@ from netlab.timing import after, wait
 class Lab:
     """Makes nodes and networks of them. Each scenario gets its own."""
 
-    def __init__(self, bin_dir: Path, old_bin_dir: Path | None, log_level: str) -> None:
+    def __init__(self, bin_dir: Path, old_bin_dir: Path | None, log_level: str, *, only_quic: bool = False) -> None:
+        self._only_quic = only_quic
         self.bin_dir = bin_dir
         self._old_bin_dir = old_bin_dir
         self._log_level = log_level
@@ -48,6 +49,8 @@ class Lab:
             raise LabError("a scenario with old nodes must be declared with @scenario_with_old")
         name = f"node{len(self._nodes) + 1}"
         node = Node(name, site or self.internet.site(), inner=inner, bin_dir=bin_dir, log_level=self._log_level)
+        if self._only_quic:
+            node.transport = QUIC
         self._nodes.append(node)
         return node
 
@@ -123,5 +126,5 @@ class Lab:
 
 
 def addresses(nodes: Sequence[Node]) -> list[str]:
-    """Returns the public TCP address of each node."""
+    """Returns the public address of each node."""
     return [node.address() for node in nodes]

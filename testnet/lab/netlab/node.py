@@ -40,6 +40,8 @@ class Node:
         """Host that a validator declares for the genesis file."""
         self.flags: Sequence[str] = ()
         """Further arguments of `timed`."""
+        self.transport = TCP
+        """Transport of the node's address and bootstrap peers. With QUIC, it listens on no other."""
         self.dir = WORK / name
         made = json.loads(run(bin_dir / "timed", "init", "--dir", self.dir, "--json"))
         self.config: str = made["config"]
@@ -53,9 +55,9 @@ class Node:
         self._log_level = log_level
         self._process: Process | None = None
 
-    def address(self, host: str | None = None, transport: str = TCP) -> str:
+    def address(self, host: str | None = None, transport: str | None = None) -> str:
         """Returns the node's multiaddr at its site's public IPv4 address, or at a `host` such as "/dns4/seed.test"."""
-        return f"{host or '/ip4/' + self.site.ip}/{transport}/p2p/{self.id}"
+        return f"{host or '/ip4/' + self.site.ip}/{transport or self.transport}/p2p/{self.id}"
 
     def declare(self, timed: Path, payout: str) -> Path:
         """Declares the node a founder, and returns the file."""
@@ -66,7 +68,7 @@ class Node:
 
     def start(self, through: Sequence[str] | None = None) -> Self:
         """Hands the node the genesis file and starts it. `through` replaces the file's bootstrap addresses."""
-        genesis = GENESIS.read_text()
+        genesis = GENESIS.read_text().replace(TCP, self.transport)
         if through is not None:
             genesis = re.sub(r"(?ms)^bootstrap = \[.*?\]", "bootstrap = " + json.dumps(list(through)), genesis)
         (self.dir / "genesis.toml").write_text(genesis)
@@ -76,6 +78,8 @@ class Node:
         """Starts the node with the files that it has."""
         own_etc = ["sh", "-c", 'mount --bind "$0" /etc && exec "$@"', self.resolv.parent]
         options = ["--config", self.config, "--set=rpc.cookie_file=", "--log-level", self._log_level, *self.flags]
+        if self.transport == QUIC:
+            options.append(f"--listen=/ip4/0.0.0.0/{QUIC}")
         self._process = spawn(self.name, "ip", "netns", "exec", self.ns, *own_etc, self.bin_dir / "timed", *options)
         return self
 

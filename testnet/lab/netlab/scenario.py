@@ -21,15 +21,16 @@ class Scenario:
     play: Callable[[Lab], Verdict]
     needs_old: bool
     seconds_max: int = 170
+    only_quic: bool = False
 
     @property
     def name(self) -> str:
-        return self.play.__name__.replace("_", "-")
+        return self.play.__name__.replace("_", "-") + "-quic" * self.only_quic
 
     @property
     def summary(self) -> str:
         """The first line of the function's docstring."""
-        return (self.play.__doc__ or "").partition("\n")[0]
+        return (self.play.__doc__ or "").partition("\n")[0] + " Over QUIC only." * self.only_quic
 
 
 def scenario(play: Callable[[Lab], Verdict]) -> Scenario:

@@ -1,6 +1,7 @@
 //! The TCP and QUIC transports, with DNS resolution and the limits of `SPEC.md` N-19.
 
 mod corked;
+mod linger;
 mod listen;
 mod lookup;
 mod muxer;
@@ -24,6 +25,7 @@ use libp2p::core::upgrade::{NegotiationError, Version};
 use libp2p::identity::Keypair;
 use libp2p::metrics::BandwidthTransport;
 use libp2p::{PeerId, Transport, noise, swarm, tcp};
+use linger::Lingering;
 use muxer::Yamux;
 use names::Names;
 use prometheus_client::registry::Registry;
@@ -59,7 +61,7 @@ fn direct(keypair: &Keypair, quic: Quic) -> Result<Boxed<(PeerId, StreamMuxerBox
     let tcp = tcp.upgrade(Version::V1Lazy).authenticate(noise(keypair)?).multiplex(Yamux::default());
     let by_ip = tcp.or_transport(quic).map(|connection, _| match connection {
         Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
-        Either::Right((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
+        Either::Right((peer, muxer)) => (peer, StreamMuxerBox::new(Lingering(muxer))),
     });
     let own = keypair.public().to_peer_id();
     let checked = by_ip.and_then(move |connection, endpoint| ready(check_peer(own, connection, &endpoint)));
@@ -110,7 +112,7 @@ pub fn swarm_config() -> swarm::Config {
 }
 
 /// Returns [`swarm_config`] for a swarm with only our own behaviours. A request then leaves together with the name of
-/// its protocol, instead of waiting for the peer to confirm it.
+/// its protocol, instead of waiting for the peer to confirm it. A message without an answer relies on [`linger`].
 pub(super) fn lazy_swarm_config() -> swarm::Config {
     swarm_config().with_substream_upgrade_protocol_override(Version::V1Lazy)
 }

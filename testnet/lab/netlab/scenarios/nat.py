@@ -1,6 +1,8 @@
 """Validators and followers behind NAT."""
 
-from netlab.lab import Lab
+from netlab.errors import need
+from netlab.lab import Lab, addresses
+from netlab.measure import follows, links
 from netlab.scenario import Verdict, scenario
 from netlab.scenarios.whole_job import whole_job
 from netlab.timing import after, wait
@@ -55,8 +57,24 @@ def cloud_external(lab: Lab) -> Verdict:
     """Like cloud, with network.external, for comparison."""
     nodes = lab.in_cloud(4)
     for node in nodes:
-        node.flags = [f"--external=/ip4/{node.site.ip}/tcp/24100"]
+        node.flags = [f"--external=/ip4/{node.site.ip}/{node.transport}"]
     return whole_job(lab, nodes, nodes[0])
+
+
+@scenario
+def cloud_followers(lab: Lab) -> Verdict:
+    """A validator and three followers behind 1:1 NAT learn their public addresses, and must tell their only seed."""
+    seed = lab.node()
+    validator, *followers = lab.in_cloud(4)
+    lab.launch([seed, validator], addresses([seed]))
+    warned = wait(lambda: any("cannot dial" in line for line in validator.warnings()), 16) is not None
+    for node in followers:
+        need(follows(node.start(addresses([seed])), seed), "a follower")
+    took = wait(lambda: links(followers) == 3, 20)
+    figure = (
+        f"the followers find one another {after(took)}; the validator is {'not ' * (not warned)}told to open a port"
+    )
+    return Verdict(took is not None and not warned, figure)
 
 
 @scenario
