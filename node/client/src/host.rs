@@ -59,7 +59,7 @@ pub trait Host: Debug + Send + Sync {
     /// Returns a random number, for unique names. Keys never depend on it.
     fn random(&self) -> u64;
 
-    /// Shows the reason for a delay to the user.
+    /// Shows the reason for a delay to the user, or the warning that a checkpoint was not checked.
     fn notify(&self, _text: &str) {}
 }
 

@@ -120,6 +120,8 @@ impl RpcFailure {
 fn transport_hint(why: &str) -> &'static str {
     if why.to_ascii_lowercase().contains("certificate") {
         "check the host name; for a certificate of a private authority, name its root in SSL_CERT_FILE"
+    } else if why.contains("the checkpoint") {
+        "check --trust, or ask another node with --rpc"
     } else if why.contains("corrupt message") {
         "this port does not speak TLS; try http://"
     } else if why.contains("(HTTP status 429)") {

@@ -77,3 +77,15 @@ test("a wrong receipt proves nothing, and the next node is asked", async () => {
   await fails(checkReceipt(genuine, { genesis: "ab".repeat(32) }), "invalid-receipt", "another network");
   await fails(checkReceipt(genuine, {}), "invalid-input", "`genesis` is missing");
 });
+
+test("a node cannot switch off a checkpoint in silence", async () => {
+  const checkpoints = [`1:${"ab".repeat(32)}:1`];
+  const refusing = (reason) => {
+    const error = { code: -5, message: reason, data: { reason } };
+    return proxy(net.rpc, (call, honest) => call.method === "getheaders" ? { error } : honest());
+  };
+  await fails(net.connect({ rpc: await refusing("not-public"), checkpoints }), "unproven", "checkpoint");
+  const notices = [];
+  await net.connect({ rpc: await refusing("unknown-block"), checkpoints, onNotice: (text) => notices.push(text) });
+  assert.match(notices.join(), /the checkpoint was not checked/);
+});

@@ -31,6 +31,9 @@ pub struct Trust {
     /// The expected network. It replaces one that `file` remembers.
     pub genesis: Option<GenesisHash>,
     /// Blocks that are known to be on the chain. A mainnet needs a recent one (T-1).
+    ///
+    /// A node whose chain ends below the newest one, or contradicts it, is not used. One that has pruned its block is,
+    /// with a warning to [`Host::notify`]; the default host prints that on standard error.
     pub checkpoints: Vec<Checkpoint>,
     /// File that remembers the network and its latest validators. It is created at first use.
     pub file: Option<PathBuf>,
@@ -101,7 +104,8 @@ impl Chain {
     /// Connects to the first of the client's nodes that is on the expected network, and current if any is.
     ///
     /// # Errors
-    /// [`Error::OtherNetwork`] if the network is not the given or remembered one.
+    /// [`Error::OtherNetwork`] if the network is not the given or remembered one, and [`Error::Unproven`] if no node
+    /// is on the chain of the checkpoint.
     pub async fn connect(client: Client, trust: Trust) -> Result<Self, Error> {
         let remembered = trust.remembered(client.host()).await?;
         Self::connect_by_kind(client, remembered, |_| std::future::ready(Ok(trust.clone()))).await
@@ -110,10 +114,12 @@ impl Chain {
     /// Connects with the trust that `trust_for` returns for the node's kind of network. `likely`
     /// saves fetching the description.
     pub(crate) async fn connect_by_kind<F: Future<Output = Result<Trust, Error>>>(
-        client: Client,
+        mut client: Client,
         likely: Option<Remembered>,
         mut trust_for: impl FnMut(NetworkKind) -> F,
     ) -> Result<Self, Error> {
+        // The client may stem from a connection with another checkpoint.
+        client.required = None;
         let known = likely.and_then(|likely| likely.description());
         let mut others = client.node_count() - 1;
         loop {
@@ -179,24 +185,25 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Trusts the newest checkpoint, if the node has its block.
+    /// Requires the newest checkpoint of every node, and trusts its validators unless this node has pruned them.
     async fn apply_checkpoint(&mut self) -> Result<(), Error> {
-        let Some(&checkpoint) = self.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height) else {
-            return Ok(());
-        };
+        let newest = self.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height);
+        let Some(&checkpoint) = newest.filter(|checkpoint| checkpoint.height > Height(0)) else { return Ok(()) };
+        let answer = self.client.answer_expecting("getheaders", json!([checkpoint.height, 1])).await?;
+        let entry = self.client.require(checkpoint, answer).map_err(|why| self.unproven(why))?;
         // A recent checkpoint overrules the memory, which may stem from a lie at first use.
         let is_recent = checkpoint.time_ms.saturating_add(trust_period_ms(&self.genesis.params)) >= self.now_ms();
-        if checkpoint.height <= if is_recent { Height(0) } else { self.trusted().height } {
+        let Some(entry) = entry.filter(|_| is_recent || checkpoint.height > self.trusted().height) else {
             return Ok(());
-        }
-        match self.header(checkpoint.height).await {
-            Ok(signed) if signed.header.hash() == checkpoint.hash => {
+        };
+        match self.with_validators(checkpoint.height, entry).await {
+            Ok(signed) => {
                 self.latest = Mutex::default();
                 self.remember(&signed).await
             }
-            Ok(_) => Err(self.unproven(format!("its chain contradicts the checkpoint {checkpoint}"))),
-            // The node may have pruned this block. Behind a gateway it may also be one block short, and list none.
-            Err(Error::Rpc(RpcFailure::Refused(_) | RpcFailure::Answer { .. })) => Ok(()),
+            // The node has shown the block, but the next one, which leads to its validators, may lie in a gap.
+            Err(Error::Rpc(RpcFailure::Refused(why))) if why.reason() == "unknown-block" => Ok(()),
+            Err(Error::Rpc(RpcFailure::Refused(why))) => Err(self.unproven(why.message)),
             Err(error) => Err(error),
         }
     }

@@ -230,6 +230,15 @@ impl Chain {
     /// Fetches a header with its commit and validators. Signatures are not checked.
     pub(super) async fn header(&self, height: Height) -> Result<SignedHeader, Error> {
         let [entry]: [api::SignedHeader; 1] = self.client.ask_expecting("getheaders", json!([height, 1])).await?;
+        self.with_validators(height, entry).await
+    }
+
+    /// Decodes a node's header of `height`, and fetches the validators that it names unless they are known.
+    pub(super) async fn with_validators(
+        &self,
+        height: Height,
+        entry: api::SignedHeader,
+    ) -> Result<SignedHeader, Error> {
         let header: Header = decoded("getheaders", &entry.header)?;
         if header.height != height {
             return Err(self.unproven("it sent another header"));

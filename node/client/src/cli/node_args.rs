@@ -2,7 +2,7 @@
 
 use super::definition::Definition;
 use super::output::Output;
-use crate::client::CALL_TIMEOUT;
+use crate::client::{CALL_TIMEOUT, UNCHECKED};
 use crate::text::{clean_path, clean_text};
 use crate::{Client, Error, Trust};
 use clap::Args;
@@ -64,7 +64,8 @@ impl NodeArgs {
         let cookies = self.cookie.iter().map(|file| Some(file.as_path())).chain(std::iter::repeat(None));
         let mut client = Client::with_nodes(list.split_whitespace().zip(cookies), wait)?;
         client.timeout = self.call_timeout.unwrap_or(client.timeout);
-        Ok(client.notifying(move |text| output.note(text)))
+        Ok(client
+            .notifying(move |text| if text.starts_with(UNCHECKED) { output.warn(text) } else { output.note(text) }))
     }
 
     /// Returns the hash that `--genesis` names, and its genesis file if that is at hand.

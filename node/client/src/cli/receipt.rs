@@ -7,6 +7,7 @@ use super::source::WalletSource;
 use crate::Error;
 use crate::Proof;
 use crate::cli::output::{GOOD, Output, styled};
+use crate::client::UNCHECKED;
 use crate::exit::Exit;
 use crate::system::now_ms;
 use crate::text::{clean_path, clean_text, read_from, read_text};
@@ -140,6 +141,12 @@ impl VerifyArgs {
                 ));
             }
         })?;
+        let named = Vec::from_iter(self.checkpoints.iter().chain(&node.trust).map(|checkpoint| checkpoint.height));
+        if named.iter().any(|height| height.0 > 0)
+            && !receipt.path.iter().any(|link| named.contains(&link.header.height))
+        {
+            output.warn(&format!("{UNCHECKED}: the receipt does not contain its block"));
+        }
         let payees: Vec<Value> = receipt
             .payment
             .outputs

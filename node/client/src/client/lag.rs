@@ -46,7 +46,7 @@ impl<'a> Backoff<'a> {
 
 impl Answer {
     /// Returns whether a node would answer so if it lacked the transaction or the height of the call.
-    fn may_lag(&self) -> bool {
+    pub(super) fn may_lag(&self) -> bool {
         match &self.result {
             Ok(headers) => self.method == "getheaders" && headers.as_array().is_some_and(Vec::is_empty),
             Err(why) => matches!(why.reason(), "unknown-receipt" | "unknown-transaction" | "out-of-range"),
@@ -64,7 +64,7 @@ impl Client {
         self.answer_expecting(method, params).await?.parse()
     }
 
-    async fn answer_expecting(&self, method: &'static str, params: Value) -> Result<Answer, RpcFailure> {
+    pub(crate) async fn answer_expecting(&self, method: &'static str, params: Value) -> Result<Answer, RpcFailure> {
         let mut backoff = Backoff::new(self.host());
         loop {
             let result = match self.call(method, params.clone()).await {

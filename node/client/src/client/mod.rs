@@ -3,10 +3,13 @@
 //! A client stays with one node until that fails, hangs or throttles, and then turns to the next.
 
 mod batch;
+mod checkpoint;
 mod clock;
 mod lag;
 
 pub(crate) use batch::{Answer, Call, View};
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use checkpoint::UNCHECKED;
 pub(crate) use lag::{Backoff, LAG_WAIT};
 
 use crate::Error;
@@ -52,6 +55,8 @@ pub struct Client {
     /// The network's time minus this machine's, in milliseconds.
     clock_correction_ms: Arc<AtomicI64>,
     pub(crate) timeout: Duration,
+    /// The checkpoint that a node must have before it gets a request.
+    pub(crate) required: Option<Arc<checkpoint::Required>>,
     /// The host, if it is the operating system.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) system: Option<Arc<crate::system::System>>,
@@ -87,6 +92,7 @@ impl Client {
             turns: Arc::default(),
             clock_correction_ms: Arc::default(),
             timeout: CALL_TIMEOUT,
+            required: None,
             #[cfg(not(target_family = "wasm"))]
             system: None,
         })
@@ -190,7 +196,7 @@ impl Client {
             let mut turn = first;
             let mut repeats = 0;
             let (pause, failure) = loop {
-                let reply = self.post(turn, request, turn < last || throttled.is_some()).await;
+                let reply = self.post_checked(turn, request, turn < last || throttled.is_some()).await;
                 let is_bad_gateway = reply.as_ref().is_ok_and(|reply| (502..=504).contains(&reply.status));
                 if is_bad_gateway && turn == last && repeats < GATEWAY_REPEATS && watch.elapsed() < self.timeout {
                     repeats += 1;

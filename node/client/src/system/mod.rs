@@ -17,6 +17,7 @@ use jsonrpsee::ws_client::WsClient;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use std::fmt;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -131,7 +132,12 @@ impl Host for System {
     }
 
     fn notify(&self, text: &str) {
-        self.notify.get().into_iter().for_each(|notify| notify(text));
+        match self.notify.get() {
+            Some(notify) => notify(text),
+            // A program that gave a checkpoint has no other way to learn this.
+            None if text.starts_with(crate::client::UNCHECKED) => drop(writeln!(std::io::stderr(), "warning: {text}")),
+            None => {}
+        }
     }
 }
 

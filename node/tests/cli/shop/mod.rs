@@ -7,6 +7,7 @@ mod accounts;
 mod aged;
 mod books;
 mod bursts;
+mod checkpoints;
 mod connection;
 mod copies;
 mod gateway;

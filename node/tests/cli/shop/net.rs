@@ -65,6 +65,20 @@ impl Net {
     }
 
     pub fn with(change: impl FnOnce(&mut Genesis)) -> Self {
+        Self::founded(change).started()
+    }
+
+    /// Returns two chains with the same genesis and keys, as before and after the reset of a testnet.
+    pub fn twins() -> [Self; 2] {
+        let first = Self::founded(|_| {});
+        let home = tempfile::tempdir().unwrap();
+        run(command("cp").arg("-Rp").arg(first.path("net")).arg(home.path())).ok();
+        let second =
+            Self { node: None, genesis: first.genesis.clone(), port: Port::reserve(), peer: String::new(), home };
+        [first, second].map(Self::started)
+    }
+
+    fn founded(change: impl FnOnce(&mut Genesis)) -> Self {
         let home = tempfile::tempdir().unwrap();
         let init = "init --output net --block-time 100 --epoch-blocks 10 --validators 3";
         run(timed().args(init.split(' ')).current_dir(&home)).ok();
@@ -82,10 +96,13 @@ impl Net {
         let file = GenesisFile { genesis, bootstrap: Vec::new(), checkpoints };
         std::fs::write(path, file.to_toml().unwrap()).unwrap();
         std::fs::write(home.path().join("passphrase"), "correct horse\n").unwrap();
-        let mut net = Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home };
-        net.restart();
-        until("the first block", || net.call("getblockcount", json!([])) != 0);
-        net
+        Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home }
+    }
+
+    fn started(mut self) -> Self {
+        self.restart();
+        until("the first block", || self.call("getblockcount", json!([])) != 0);
+        self
     }
 
     pub fn timed(&self, node: u8) -> Command {
