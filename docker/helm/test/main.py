@@ -214,10 +214,16 @@ def check(work: Path, stack: ExitStack) -> None:
     assert failed == [("node-1-1", 2)], failed
 
 
+def interrupt_once(*_: object) -> None:
+    """Starts the cleanup. `timeout` signals twice, and the second signal would abort it."""
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    raise KeyboardInterrupt
+
+
 def main() -> None:
     programs = Path(sys.argv[1]).resolve()
     os.environ["PATH"] = f"{HERE}:{programs}:{os.environ['PATH']}"
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, interrupt_once)
     with tempfile.TemporaryDirectory(prefix="timecoin-helm-") as directory:
         work = Path(directory)
         os.chdir(work)

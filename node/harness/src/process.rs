@@ -1,7 +1,7 @@
 //! Child processes, which are killed when their test passes or fails.
 
 use crate::programs::command;
-use crate::wait::{WAIT_TIMEOUT, pause};
+use crate::wait::{WAIT_TIMEOUT, pause, poll};
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -63,6 +63,14 @@ impl Process {
     pub fn stop(&mut self, signal: &str) {
         self.signal(signal);
         assert_eq!(self.wait().code(), Some(0), "{signal}");
+    }
+
+    /// Repeats a signal until the process exits, since signals in quick succession count as one.
+    pub fn insist(&mut self, signal: &str) -> ExitStatus {
+        poll(|| {
+            self.signal(signal);
+            self.child.try_wait().unwrap().ok_or_else(|| format!("the end of {}", self.what))
+        })
     }
 
     /// Kills the process and reaps it.

@@ -1,25 +1,36 @@
 //! Requests to stop the process: the system's signals, and optionally the end of standard input.
 
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
+
+/// Time after a request in which further ones count as the same. `timeout` signals a process and then its group, and
+/// wrappers pass on a Ctrl-C that their child has received too. A second request would abort the stop.
+const SAME_REQUEST: Duration = Duration::from_millis(500);
 
 /// The requests that have arrived.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     pending: Notify,
     first: OnceLock<&'static str>,
+    /// Arrival of the last request that counted.
+    counted_at: Mutex<Option<Instant>>,
 }
 
 impl Requests {
     /// Adds a request, with the name of its cause.
     pub(super) fn add(&self, cause: &'static str) {
         self.first.get_or_init(|| cause);
-        self.pending.notify_one();
+        let mut counted_at = self.counted_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if counted_at.is_none_or(|at| at.elapsed() >= SAME_REQUEST) {
+            *counted_at = Some(Instant::now());
+            self.pending.notify_one();
+        }
     }
 }
 
-/// Collects stop requests from the moment it is created.
+/// Collects stop requests from the moment it is created. Those within half a second count as one.
 ///
 /// Create it once and early: tokio replaces the default action of a signal for good.
 #[derive(Debug)]

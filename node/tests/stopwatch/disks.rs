@@ -153,8 +153,7 @@ fn a_second_signal_ends_a_stop_that_waits_and_frees_the_directory() {
     let mut again = Node::command(&network.path("node-1"));
     again.env("TIMED_VALIDATOR__HISTORY_FILE", network.path("votes/history"));
     run(&mut again).fails_with("wait until it has ended");
-    node.process.signal("-INT");
-    assert_eq!(node.process.wait().code(), Some(1));
+    assert_eq!(node.process.insist("-INT").code(), Some(1));
     assert!(!network.log("node-1").contains("within 25 s"));
     Node::start(again.stderr(std::process::Stdio::null())).await_blocks(1);
 }
@@ -171,6 +170,57 @@ fn a_development_network_hears_signals_while_it_waits_for_its_first_sync() {
     until("its directory", || home.exists());
     dev.0.signal("-INT");
     assert_eq!(dev.event("stopping")["waits_for"], "the disk, to prepare the network");
-    dev.0.signal("-INT");
-    assert_eq!(dev.0.wait().code(), Some(1));
+    assert_eq!(dev.0.insist("-INT").code(), Some(1));
+}
+
+/// Starts a development network in the directory `temporary`, whose syncs take `sync_ms` while there is a file `hang`.
+fn temporary_dev(network: &NetworkDirectory, sync_ms: &str) -> Dev {
+    let temporary = network.path("temporary");
+    std::fs::create_dir(&temporary).unwrap();
+    let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+    preload(network, &temporary, timed.env("HANG_MS", sync_ms).env("TMPDIR", &temporary));
+    timed.stderr(std::fs::File::create(network.path("errors")).unwrap());
+    Dev(Process::start(timed.args(["--json", "dev"]).args(Dev::ANY_PORTS)))
+}
+
+#[track_caller]
+fn assert_no_error_and_no_file(network: &NetworkDirectory) {
+    let errors = std::fs::read_to_string(network.path("errors")).unwrap();
+    assert!(!errors.contains("ERROR"), "{errors}");
+    assert_eq!(network.path("temporary").read_dir().unwrap().count(), 0);
+}
+
+/// Regression test: `timeout` signals a process and then its group, which aborted the stop.
+#[test]
+fn a_doubled_signal_is_one_clean_stop() {
+    let network = network();
+    let mut dev = temporary_dev(&network, "50");
+    dev.event("payment");
+    // The slow disk makes the stop outlast both signals. They differ, since the kernel may merge equal ones.
+    std::fs::write(network.path("hang"), "").unwrap();
+    dev.0.signal("-TERM");
+    dev.stop("-INT");
+    assert_no_error_and_no_file(&network);
+}
+
+/// Regression test: the nodes that had started wrote their deleted vote histories again.
+#[test]
+fn a_signal_during_the_start_of_a_development_network_is_a_clean_stop() {
+    let network = network();
+    std::fs::write(network.path("hang"), "").unwrap();
+    let dev = temporary_dev(&network, "10");
+    let homes = || network.path("temporary").read_dir().unwrap().flatten();
+    until("the third node", || homes().any(|home| home.path().join("node-3/data").exists()));
+    dev.stop("-TERM");
+    assert_no_error_and_no_file(&network);
+}
+
+#[test]
+fn a_second_signal_leaves_no_files_of_a_development_network() {
+    let network = network();
+    let mut dev = temporary_dev(&network, "1000");
+    dev.event("payment");
+    std::fs::write(network.path("hang"), "").unwrap();
+    assert_eq!(dev.0.insist("-INT").code(), Some(1));
+    assert_eq!(network.path("temporary").read_dir().unwrap().count(), 0);
 }

@@ -27,6 +27,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_client::Client;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
+use tokio_util::sync::CancellationToken;
 
 /// Maximum time that the banner waits for the demonstration payment to become final.
 const DEMO_HEAD_START: Duration = Duration::from_secs(3);
@@ -34,6 +35,10 @@ const DEMO_HEAD_START: Duration = Duration::from_secs(3);
 const BLOCK_TIME_MS: u64 = 1_000;
 /// Default number of validators.
 const VALIDATORS: u8 = 4;
+/// Time for which a temporary directory must stay away after its removal.
+const REMOVAL_PAUSE: Duration = Duration::from_millis(20);
+/// Maximum number of removals, so that a directory that cannot be removed delays the exit by only a second.
+const REMOVALS_MAX: usize = 50;
 
 /// Arguments of `dev`.
 #[derive(Clone, Debug, Args)]
@@ -83,6 +88,21 @@ impl Home {
     }
 }
 
+impl Drop for Home {
+    /// Repeats the removal until it lasts. After a forced stop, threads of the nodes still create files, and even
+    /// the directory.
+    fn drop(&mut self) {
+        let Self::Temporary(directory) = self else { return };
+        for _ in 0..REMOVALS_MAX {
+            let _ = std::fs::remove_dir_all(directory.path());
+            std::thread::sleep(REMOVAL_PAUSE);
+            if !directory.path().exists() {
+                return;
+            }
+        }
+    }
+}
+
 impl DevArgs {
     /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
@@ -97,9 +117,16 @@ impl DevArgs {
             devnet = &mut prepared => devnet.map_err(|panic| Failure::Runtime(panic.into()))??,
             () = signals.requested() => return stop_after(prepared, &mut signals, output).await,
         };
+        let cancel = CancellationToken::new();
+        let mut starting = Box::pin(RunningNetwork::start(home.path(), &devnet, &self.servers, &cancel, output));
         let network = tokio::select! {
-            network = Box::pin(RunningNetwork::start(home.path(), &devnet, &self.servers, output)) => network?,
-            () = signals.requested() => return Ok(Exit::Ok),
+            network = &mut starting => network?,
+            () = signals.requested() => {
+                // Nodes that were merely dropped would report the removal of their files as damage.
+                cancel.cancel();
+                let stopped = async { Some(starting.await.ok()?.stop(output).await) };
+                return stop_after(Box::pin(stopped), &mut signals, output).await;
+            }
         };
         let outcome = tokio::select! {
             outcome = self.serve(&home, &devnet, &network, output) => outcome,

@@ -18,6 +18,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::genesis::Genesis;
+use tokio_util::sync::CancellationToken;
 
 /// Time allowed for the nodes to find one another.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,11 +36,21 @@ pub struct RunningNetwork {
 
 impl RunningNetwork {
     /// Starts all nodes, which join through the first. If one fails, stops the others again.
-    pub async fn start(home: &Path, devnet: &Devnet, servers: &Servers, output: Output) -> Result<Self, Failure> {
+    /// After `cancel`, returns those that have started.
+    pub async fn start(
+        home: &Path,
+        devnet: &Devnet,
+        servers: &Servers,
+        cancel: &CancellationToken,
+        output: Output,
+    ) -> Result<Self, Failure> {
         let genesis = Arc::new(devnet.genesis.clone());
         let mut network = Self { nodes: Vec::new() };
         let preferred = preferred_ports(home);
         for (index, keys) in devnet.nodes.iter().enumerate() {
+            if cancel.is_cancelled() {
+                return Ok(network);
+            }
             let preferred = preferred.get(index).copied().unwrap_or_default();
             let bootstrap = network.nodes.first().map(|first| first.addresses.clone()).unwrap_or_default();
             let directory = node_directory(home, index + 1);
@@ -161,7 +172,9 @@ mod tests {
         devnet.create(home.path()).unwrap();
         let flags = Servers::augment_args(clap::Command::new("dev").no_binary_name(true));
         let servers = Servers::from_arg_matches(&flags.get_matches_from(Dev::ANY_PORTS)).unwrap();
-        let network = Box::pin(RunningNetwork::start(home.path(), &devnet, &servers, Output::default())).await.unwrap();
+        let cancel = CancellationToken::new();
+        let network =
+            Box::pin(RunningNetwork::start(home.path(), &devnet, &servers, &cancel, Output::default())).await.unwrap();
         network.ready().await.unwrap();
         let signing: Vec<Signing> = network.nodes.iter().map(|node| node.view.gauges.load().signing).collect();
         network.stop(Output::default()).await;
