@@ -62,9 +62,23 @@ impl Heard {
 /// Both signals are needed. No new votes are signed while the chain is halted, and a follower
 /// connects to only a few validators and gets the other votes through relays.
 pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
-    let time_limit = SILENCE + Duration::from_millis(view.genesis.params.block_interval_ms);
+    let time_limit = SILENCE + Duration::from_millis(pause_ms(view));
     let is_connected = connected(view);
     move |key| view.heard.get(key).is_some_and(|at| at.elapsed() <= time_limit) || is_connected(key)
+}
+
+/// Returns the time for which a working validator of an idle network may now have had nothing to sign.
+///
+/// That is one block interval, except before the first block of an epoch, which also waits for the time that an early
+/// closing block has gained (B-5).
+fn pause_ms(view: &View) -> u64 {
+    let state = view.state.load();
+    let params = &view.genesis.params;
+    // That first block can arrive before the votes for it.
+    if state.height == state.epoch_start && view.arrival.load().at.elapsed() <= SILENCE {
+        return params.block_interval_ms.saturating_mul(2);
+    }
+    state.next_due_ms(params).saturating_sub(state.time_ms)
 }
 
 /// Returns a test of whether a key is this node's, or that of a connected node.

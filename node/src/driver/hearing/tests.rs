@@ -4,8 +4,12 @@ use super::*;
 use crate::store::Store;
 use crate::view::{MasternodeEntry, View};
 use libp2p::PeerId;
+use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_testkit::{bond, devnet, key};
+
+/// A block interval that is longer than the time for which a late vote is awaited.
+const INTERVAL_MS: u64 = 30_000;
 
 struct Follower {
     detector: GapDetector,
@@ -19,7 +23,9 @@ impl Follower {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let keys = [0, 1, 2, 3].map(|number| key(1, number).public());
-        let genesis = Arc::new(devnet("gaps", 60, keys.map(|key| bond(key, BOND_UNITS_MIN))));
+        let mut genesis = devnet("gaps", 60, keys.map(|key| bond(key, BOND_UNITS_MIN)));
+        genesis.params.block_interval_ms = INTERVAL_MS;
+        let genesis = Arc::new(genesis);
         let opened = Store::open(directory.path(), &genesis).unwrap();
         let calls = tokio::sync::mpsc::channel(1).0;
         let view = View::new(genesis, None, PeerId::random(), opened.state.clone(), opened.reader, Time(0), calls);
@@ -105,4 +111,24 @@ fn a_claim_that_the_node_is_level_expires() {
     assert_eq!(detector.obstacle(answered.plus_ms(6_001), &state, &heights), Some(GapCause::Silence));
     heights.note(PeerTag(0), Height(2), |_| true);
     assert_eq!(detector.obstacle(answered, &state, &heights), Some(GapCause::Behind));
+}
+
+/// Regression test: with blocks of 12 s, a node behind a relay was not current for 15 s at each epoch.
+#[test]
+fn relayed_validators_count_as_online_until_the_first_block_of_an_epoch_is_late_p_10() {
+    let follower = Follower::new();
+    let view = follower.detector.directory.view();
+    let is_heard = |height, gained_ms, silence_ms| {
+        let due_ms = follower.state.time_ms + gained_ms;
+        let state = ChainState { height: Height(height), epoch_start: Height(61), due_ms, ..follower.state.clone() };
+        for member in state.validators.members() {
+            view.heard.insert(member.key, Instant::now() - Duration::from_millis(silence_ms));
+        }
+        view.state.store(Arc::new(state));
+        Heard::of(view).is_quorum()
+    };
+    assert!(is_heard(60, INTERVAL_MS, 2 * INTERVAL_MS), "the closing block came early");
+    assert!(!is_heard(60, INTERVAL_MS, 2 * INTERVAL_MS + 10_001));
+    assert!(is_heard(61, 0, 2 * INTERVAL_MS), "the first block has overtaken its votes");
+    assert!(!is_heard(62, 0, INTERVAL_MS + 10_001));
 }
