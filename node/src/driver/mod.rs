@@ -214,7 +214,7 @@ impl Driver {
         };
         let result = run();
         // Whatever ends the node, closing a deleted file would destroy it. Its loss may also have caused the error.
-        WatchedFiles::check(&view.chain, &mut writer.journal).map_err(TurnError::from)?;
+        WatchedFiles::check(&view.chain, &mut writer.journal, || true).map_err(TurnError::from)?;
         result?;
         local_payments::save(view.chain.dir(), &event_loop.decider.engine.local_payments());
         event_loop.decider.close(writer).map_err(TurnError::from)?;

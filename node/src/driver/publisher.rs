@@ -96,13 +96,15 @@ impl Publisher {
             self.check_files(writer)?;
             self.files_due = Instant::now();
         }
-        let (effects, notes) = self.persist(writer, pending)?;
+        // A write may fail because its file is lost.
+        let (effects, notes) =
+            self.persist(writer, pending).or_else(|error| self.check_files(writer).and(Err(error)))?;
         self.release(effects, notes)
     }
 
     fn check_files(&mut self, writer: &mut Writer) -> Result<(), TurnError> {
         self.files_due = Instant::now() + FILE_CHECK_INTERVAL;
-        Ok(WatchedFiles::check(&self.handler.view.chain, &mut writer.journal)?)
+        Ok(WatchedFiles::check(&self.handler.view.chain, &mut writer.journal, || self.queue.is_closed())?)
     }
 
     /// Makes turns durable, and returns what had to wait for that.

@@ -125,8 +125,13 @@ pub(super) fn create_durably(dir: &Path) -> std::io::Result<()> {
 /// Returns whether `dir` is a data directory. Operators delete lock files after a crash, so any file counts whose
 /// name only a node would choose.
 pub(super) fn has_data(dir: &Path) -> bool {
-    let names =
-        [LOCK_FILE, StoreFile::Blocks.name(), StoreFile::Ledger.name(), "ledger.reserve", super::RESCUED_BLOCKS];
+    let names = [
+        LOCK_FILE,
+        StoreFile::Blocks.name(),
+        StoreFile::Ledger.name(),
+        "ledger.reserve",
+        super::rescued::RESCUED_BLOCKS,
+    ];
     names.iter().any(|name| !is_missing(&dir.join(name)))
         || super::segment_files(dir).is_ok_and(|segments| !segments.is_empty())
         || super::snapshots::retained::files_in(dir).next().is_some()

@@ -92,7 +92,7 @@ pub use open::{Disks, Opened, Store};
 pub(crate) use open::{confirm_last_block, is_stale, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
-pub(crate) use rescued::{RESCUED_BLOCKS, forget_rescued};
+pub(crate) use rescued::forget_rescued;
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};

@@ -23,8 +23,9 @@ pub(super) enum Place {
 pub(super) struct OpenFile {
     pub file: File,
     pub path: PathBuf,
-    /// `None` on file systems that do not identify their files. Such a file is never reported.
     id: Option<(u64, u64)>,
+    /// Whether the file system does not identify its files. Such a file is never reported.
+    is_anonymous: bool,
 }
 
 fn id_at(path: &Path) -> Option<(u64, u64)> {
@@ -34,8 +35,11 @@ fn id_at(path: &Path) -> Option<(u64, u64)> {
 impl OpenFile {
     /// Watches a file that belongs at `path`, and was just opened as `name`.
     pub(super) fn new(file: File, path: &Path, name: &Path) -> Self {
-        let open = Self { file, path: anchored(path), id: None };
-        Self { id: id_at(name).filter(|_| open.has_name(name)), ..open }
+        let id = file.metadata().ok().as_ref().and_then(file_id);
+        // A file that was deleted just now has no id either, but must be reported.
+        let is_anonymous =
+            name.metadata().is_ok_and(|named| file_id(&named).is_none_or(|named| id.is_some_and(|id| id != named)));
+        Self { file, path: anchored(path), id, is_anonymous }
     }
 
     /// Returns whether `name` leads to the file. It reads both ids, since some file systems renumber open files.
@@ -50,7 +54,7 @@ impl OpenFile {
             // A failing disk proves nothing about names, and the next write reports it.
             Err(error) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
-        if is_at_path || self.id.is_none() {
+        if is_at_path || self.is_anonymous {
             return Place::AtPath;
         }
         // A further rename can come between reading the name and checking it.

@@ -43,6 +43,7 @@ pub(crate) struct Remains {
 impl Remains {
     /// Reads the ledger in `dir`, and applies the blocks above its checkpoint in memory.
     pub(crate) fn read(dir: &Path, genesis: &Genesis) -> Result<Self, StoreError> {
+        crate::store::rescued::check_adopted(dir)?;
         if ![StoreFile::Ledger, StoreFile::Blocks].iter().all(|file| dir.join(file.name()).exists()) {
             return Err(StoreError::NoData { dir: dir.to_owned() });
         }

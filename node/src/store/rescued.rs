@@ -10,13 +10,22 @@ use super::directory::{create_durably, failed, remove};
 use super::open_file::Place;
 use super::rename::rename_durably;
 use super::watched_files::{Content, Held};
-use super::{ChainReader, Heights, StoreError, StoreFile, maintenance, suspect_ledger};
+use super::{ChainReader, Heights, SEGMENT_FOLDER, StoreError, StoreFile, maintenance, suspect_ledger};
 use crate::platform::link_target;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 
 /// Directory with the saved blocks. It stays until a clean stop, in case a restore overwrites them once more.
-pub(crate) const RESCUED_BLOCKS: &str = "recent.rescued";
+pub(super) const RESCUED_BLOCKS: &str = "recent.rescued";
+/// Marker in that directory until the data is put back.
+const PENDING: &str = "pending";
+/// Pause between two saves.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Number of pauses without a change after which an accident counts as over.
+const QUIET_PAUSES: usize = 4;
+/// Maximum number of pauses, ten minutes in all, since another program may write to the directory for ever.
+const PAUSES_MAX: usize = 1_200;
 /// Number of blocks that share a write, which bounds the memory.
 const COPIED_BLOCKS_MAX: usize = 64;
 
@@ -25,11 +34,31 @@ pub(super) fn copy_of(database: &Path) -> PathBuf {
     link_target(database).with_extension("rescued")
 }
 
+/// Repeats `save` while `dir` changes. `rm -r` or `rsync --delete` may take further files, or those that were saved.
+pub(super) fn until_quiet(dir: &Path, is_hurried: impl Fn() -> bool, mut save: impl FnMut() -> String) -> String {
+    let dates = || {
+        let files = ["", SEGMENT_FOLDER, "snapshots"].into_iter().flat_map(|name| dir.join(name).read_dir()).flatten();
+        Vec::from_iter(files.map(|file| file.ok()?.metadata().ok()?.modified().ok()))
+    };
+    let mut quiet = 0;
+    for _ in 0..PAUSES_MAX {
+        save();
+        let before = dates();
+        std::thread::sleep(PAUSE);
+        quiet = if dates() == before { quiet + 1 } else { 0 };
+        if quiet == QUIET_PAUSES || is_hurried() {
+            break;
+        }
+    }
+    save()
+}
+
 /// Saves the blocks in memory, and the files that are only open. Returns the outcome for the operator.
 pub(super) fn save<'a>(chain: &ChainReader, dir: &Path, files: impl Iterator<Item = &'a Held>) -> String {
     let network = chain.blocks.files().network;
     let target = segments(&dir.join(RESCUED_BLOCKS), network);
-    let _ = create_durably(&dir.join(RESCUED_BLOCKS)); // the copies report a failure
+    // The copies report a failure.
+    let _ = create_durably(&dir.join(RESCUED_BLOCKS)).and_then(|()| std::fs::write(pending(dir), ""));
     let mut blocks = Heights::default();
     let mut results = vec![copy_blocks(chain.blocks.latest(), &target, &mut blocks)];
     let mut saved = Vec::new();
@@ -74,7 +103,18 @@ pub(super) fn adopt(dir: &Path, network: GenesisHash) -> Result<bool, StoreError
     let stored = saved.numbers()?.into_iter().flat_map(heights_of).filter_map(|height| saved.read(height).ok()?);
     let mut blocks = Heights::default();
     copy_blocks(stored, &segments(dir, network), &mut blocks)?;
+    remove(&pending(dir))?;
     Ok(!databases.is_empty() || !blocks.is_empty())
+}
+
+/// Fails while saved data waits, since the other files then give an old or incomplete chain.
+pub(super) fn check_adopted(dir: &Path) -> Result<(), StoreError> {
+    let cause = "the node has saved data when it lost files; put that back with `timed db repair`";
+    if pending(dir).exists() { Err(failed("use", dir)(std::io::Error::other(cause))) } else { Ok(()) }
+}
+
+fn pending(dir: &Path) -> PathBuf {
+    dir.join(RESCUED_BLOCKS).join(PENDING)
 }
 
 /// Removes the saved blocks.

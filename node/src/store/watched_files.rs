@@ -20,13 +20,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use timecoin_protocol::validator::Height;
 
 /// Number of the latest segments that are held open. They have all blocks above the ledger's checkpoint.
 pub(super) const SEGMENTS_HELD: usize = 2;
-/// Time after which the files are saved a second time. `rm -r` may have taken further ones, or the first copies.
-const SETTLING_TIME: Duration = Duration::from_millis(500);
+const HISTORY_LOST: &str = "It is lost: before any start, remove the file in its place, which is stale, and follow \
+                            \"Signing is disabled\" in RECOVERY.md";
 
 /// The databases and the latest segments of a data directory.
 #[derive(Debug, Default)]
@@ -126,31 +125,38 @@ impl WatchedFiles {
     }
 
     /// Looks for all files of `chain`, and logs any change. If one is lost, it saves what it can, and fails once.
-    pub(crate) fn check(chain: &ChainReader, journal: &mut JournalFile) -> Result<(), StoreError> {
+    /// It waits for the end of the accident only until it `is_hurried`.
+    pub(crate) fn check(
+        chain: &ChainReader,
+        journal: &mut JournalFile,
+        is_hurried: impl Fn() -> bool,
+    ) -> Result<(), StoreError> {
         let Some((files, dir)) = chain.files().filter(|files| !files.is_lost()).zip(chain.dir()) else { return Ok(()) };
-        let of_history = journal.secure();
+        let of_history = journal.secure().map_err(|error| error.to_string());
         let mut held = lock(&files.held);
-        let found: Result<Vec<_>, _> = held.values_mut().map(|file| file.look(&chain.blocks)).collect();
-        let mishap = match found {
-            Ok(moved) => {
-                return of_history.map(|warning| files.show(warning.into_iter().chain(moved.into_iter().flatten())));
-            }
-            Err(mishap) => mishap,
-        };
+        let of_data = held.values_mut().map(|file| file.look(&chain.blocks));
+        let found: Result<Vec<_>, _> = std::iter::once(of_history).chain(of_data).collect();
+        let Err(mishap) = found.map(|moved| files.show(moved.into_iter().flatten())) else { return Ok(()) };
+        // A temporary network that is being removed must leave no note behind.
+        let outdate_copies = |journal: &JournalFile| dir.exists().then(|| journal.outdate_copies());
         journal.history.iter_mut().for_each(OpenHistory::set_aside);
+        outdate_copies(journal);
         files.is_lost.store(true, Ordering::Relaxed);
         files.show([format!(
-            "{mishap}. The node saves what it can, and stops. If it is killed first, blocks may be lost"
+            "{mishap}. The node saves what it can, and stops once its files no longer change. If it is killed first, \
+             blocks may be lost"
         )]);
-        let mut save = || {
-            let of_history = journal.secure().err().map(|error| error.to_string());
+        let outcome = rescued::until_quiet(dir, is_hurried, || {
+            let of_history = match journal.secure() {
+                Ok(warning) => warning.map(|warning| format!(". Note that {warning}")).unwrap_or_default(),
+                Err(error) => format!(". The node {error}. {HISTORY_LOST}"),
+            };
             let mishaps: Vec<_> = held.values_mut().filter_map(|file| file.look(&chain.blocks).err()).collect();
-            let saved = rescued::save(chain, dir, held.values());
-            of_history.into_iter().chain(mishaps).chain([saved]).collect::<Vec<_>>().join("; ")
-        };
-        save();
-        std::thread::sleep(SETTLING_TIME);
-        Err(StoreError::lost(dir, save()))
+            [mishaps, vec![rescued::save(chain, dir, held.values())]].concat().join("; ") + &of_history
+        });
+        outdate_copies(journal);
+        journal.history.iter().for_each(OpenHistory::leave_copy);
+        Err(StoreError::lost(dir, outcome))
     }
 
     fn show(&self, warnings: impl IntoIterator<Item = String>) {

@@ -257,6 +257,10 @@ impl<T> Lanes<T> {
         }
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        lock(&self.state).closed
+    }
+
     /// Closes the queue, dropping its items and waking all waiters.
     pub fn close(&self) {
         let mut state = lock(&self.state);

@@ -24,6 +24,7 @@ fn start(network: &NetworkDirectory, peer: Option<&Node>) -> Node {
     timed.args(["--json", "run", "--config=../node-1/config.toml", "--listen=/ip4/127.0.0.1/udp/0/quic-v1"]);
     timed.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
     timed.args(peer.map(|peer| format!("--bootstrap={}", peer.address())));
+    timed.env("TMPDIR", network.path(""));
     std::fs::create_dir_all(network.path("release")).unwrap();
     let node =
         Node::start(timed.current_dir(network.path("release")).stderr(File::create(network.path("log")).unwrap()));

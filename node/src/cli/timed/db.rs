@@ -9,8 +9,8 @@ use crate::cli::timed::flags::FileFlags;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::store::{
-    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, RESCUED_BLOCKS, Remedy, SEGMENT_FOLDER,
-    Statistics, StoreError, StoreFile, back_up, fullest_disk,
+    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER, Statistics,
+    StoreError, StoreFile, back_up, fullest_disk,
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -166,11 +166,6 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     let MaintenanceReport { sound, faults } =
         maintenance.verify(&genesis, arguments.signatures, &|text| output.detail(text));
-    if config.data_dir.join(RESCUED_BLOCKS).exists() && !faults.is_empty() {
-        output.warn(&completed(
-            &"the node has saved data when it lost files; first put that back with `timed db repair`",
-        ));
-    }
     super::role::staleness(&config).iter().for_each(|reason| output.warn(reason));
     let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
     parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));

@@ -30,6 +30,9 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;
 
+/// Number of the latest blocks that leave the cache last. No peer may have them when their file is overwritten (D-32).
+const LATEST_BLOCKS: u64 = 32;
+
 /// The visible blocks, with a cache of decoded ones.
 #[derive(Debug)]
 pub struct BlockStore {
@@ -216,7 +219,10 @@ impl BlockStore {
                     > CACHED_TRANSACTIONS_MAX
                 || recent.iter().map(|(_, bytes)| bytes).sum::<usize>() > CACHED_BLOCK_BYTES_MAX)
         {
-            recent.pop_front();
+            let is_old =
+                |(block, _): &(Arc<CommittedBlock>, _)| block.block.header.height.0 + LATEST_BLOCKS <= self.tip().0;
+            let evicted = recent.iter().take(recent.len() - 1).position(is_old).unwrap_or(0);
+            recent.remove(evicted);
         }
     }
 }

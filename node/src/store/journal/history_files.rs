@@ -1,11 +1,10 @@
 //! Creates, opens, shows, exports and imports vote history files (`SPEC.md` D-14, D-16, D-19).
 
 use super::history::{HistoryAt, HistoryHead};
-use super::open_history::current_history;
+use super::open_history::{current_history, discard_copy};
 use super::{Exported, JournalHead, Owner, Provenance, StoredJournal};
-use crate::platform::{link_target, with_suffix};
+use crate::platform::with_suffix;
 use crate::store::database::Scratch;
-use crate::store::directory::remove;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
 use crate::wallet::{PrivateFileError, directory_of, read_private};
@@ -148,10 +147,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     written.map_err(|source| failed("write", &part, source))?;
     sync_parent(&part)?;
     read_exported(&part)?;
-    if at.path != *configured {
-        // A stale copy there would come to life if the retired history were removed.
-        remove(&link_target(configured))?;
-    }
+    discard_copy(configured, &at.path, &history);
     history.update(HistoryHead { is_retired: true, ..head.clone() })?;
     name_export(&part, to, head)
 }

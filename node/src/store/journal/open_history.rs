@@ -9,12 +9,12 @@
 use super::history::HistoryHead;
 use super::log_file::LogFile;
 use super::{JournalHead, StoredJournal, history_files::peek};
-use crate::platform::{anchored, create_link, create_private_file, link_target, with_suffix};
-use crate::store::directory::{create_durably, is_missing};
+use crate::platform::{anchored, create_link, create_private_file, file_id, link_target, with_suffix};
+use crate::store::directory::{create_durably, failed, is_missing};
 use crate::store::open_file::{OpenFile, Place};
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
-use crate::wallet::{directory_of, sync_directory};
+use crate::wallet::{directory_of, replace_private, sync_directory};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,26 +45,35 @@ pub(crate) fn current_history(path: &Path) -> PathBuf {
     if is_outdated { path.to_owned() } else { rescued }
 }
 
+/// Removes the file at the `configured` path before `history` goes on in its rescued file `name`. That copy is stale
+/// from then on, and would come to life if the rescue were removed.
+pub(in crate::store) fn discard_copy(configured: &Path, name: &Path, history: &StoredJournal) {
+    let id = |path: &Path| file_id(&path.metadata().ok()?);
+    if name != configured && id(name).is_none_or(|own| id(configured) != Some(own)) && history.is_complete() {
+        let _ = std::fs::remove_file(link_target(configured));
+    }
+}
+
 /// The file of an open vote history.
 #[derive(Debug)]
 pub(in crate::store) struct OpenHistory {
     open: OpenFile,
     rescued: Option<PathBuf>,
-    /// The message of a rescue that has failed. No vote may leave after that.
-    loss: Option<String>,
+    /// The mishap whose rescue has failed so far.
+    unsaved: Option<&'static str>,
 }
 
 impl OpenHistory {
     /// Watches the history that is configured as `path`, and was opened as `name`.
     pub(in crate::store) fn new(file: File, path: &Path, name: &Path) -> Self {
-        Self { open: OpenFile::new(file, path, name), rescued: (name != path).then(|| anchored(name)), loss: None }
+        Self { open: OpenFile::new(file, path, name), rescued: (name != path).then(|| anchored(name)), unsaved: None }
     }
 
     /// Makes sure that the next start finds all of `log`. Returns a warning while it is not at the configured path.
     pub(super) fn secure(&mut self, log: &mut LogFile) -> Result<Option<String>, StoreError> {
-        self.loss.clone().map_or(Ok(()), |loss| Err(StoreError::lost(&self.open.path, loss)))?;
         let is_rescued = self.rescued.as_ref().is_some_and(|name| self.open.has_name(name));
         let mishap = match self.open.place() {
+            _ if self.unsaved.is_some() => self.unsaved.take().unwrap_or_default(),
             _ if log.is_overwritten() => {
                 let _ = self.open.file.set_len(0); // an empty history signs nothing (D-16)
                 "overwritten"
@@ -87,11 +96,9 @@ impl OpenHistory {
             _ => return Ok(self.warning()),
         };
         if let Err(error) = self.rescue(log) {
-            self.loss = Some(format!(
-                "this vote history was {mishap}, and cannot be written again ({error}). It is lost, and any copy of it \
-                 is stale. Follow \"Signing is disabled\" in RECOVERY.md"
-            ));
-            return self.secure(log);
+            self.unsaved = Some(mishap);
+            let source = io::Error::other(format!("it was {mishap}, and cannot be written again ({error})"));
+            return Err(failed("save the vote history", &self.open.path)(source));
         }
         tracing::error!("the vote history {} was {mishap}; the node has written it again", self.open.path.display());
         Ok(self.warning())
@@ -103,6 +110,14 @@ impl OpenHistory {
         let name = self.new_name();
         if self.open.has_name(&present) && rename_durably(&present, &name).is_ok() {
             self.rescued = Some(name);
+        }
+    }
+
+    /// Puts a copy at the configured path once nothing is written any more, for those who do not know the rescued name:
+    /// earlier releases, and a restore that spares only the history. The next start [removes it](discard_copy).
+    pub(in crate::store) fn leave_copy(&self) {
+        if let Some(Ok(content)) = self.rescued.as_ref().filter(|_| self.unsaved.is_none()).map(std::fs::read) {
+            let _ = replace_private(&self.open.path, &content);
         }
     }
 
@@ -134,10 +149,13 @@ impl OpenHistory {
         )
     }
 
-    /// Removes the former name, unless the operator has made the configured path a link to it.
+    /// Removes the former name, unless it was chosen again, or the configured path is now a link to it.
     fn set_rescued(&mut self, name: Option<PathBuf>) {
         let former = std::mem::replace(&mut self.rescued, name);
-        if let Some(former) = former.filter(|former| former.file_name() != link_target(&self.open.path).file_name()) {
+        let is_in_use = |former: &PathBuf| {
+            self.rescued.as_ref() == Some(former) || former.file_name() == link_target(&self.open.path).file_name()
+        };
+        if let Some(former) = former.filter(|former| !is_in_use(former)) {
             let _ = std::fs::remove_file(former);
         }
     }
@@ -146,8 +164,8 @@ impl OpenHistory {
         let [name, path] =
             [self.rescued.as_ref()?, &link_target(&self.open.path)].map(|path| quoted(&path.to_string_lossy()));
         Some(format!(
-            "files were moved, deleted or overwritten, so the vote history is now {name}. Every start uses that file, \
-             and any copy is stale. Once nothing restores or deletes files any more, run `mv {name} {path}`"
+            "files were moved, deleted or overwritten, so the vote history is now {name}. Every start uses that file, so \
+             no restore may delete it. Once nothing restores or deletes files any more, run `mv {name} {path}`"
         ))
     }
 }

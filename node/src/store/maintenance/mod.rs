@@ -68,6 +68,7 @@ impl Maintenance {
     /// Opens an existing database for changes.
     fn open(&self, file: StoreFile) -> Result<DatabaseFile, StoreError> {
         self.lock.check_writable()?;
+        rescued::check_adopted(self.lock.dir())?;
         if !self.path(file).exists() {
             let source =
                 io::Error::new(ErrorKind::NotFound, "it does not exist; start the node once, which creates it");

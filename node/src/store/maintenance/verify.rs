@@ -67,6 +67,9 @@ impl Maintenance {
     /// With `signatures`, also verifies all payments, and all commits whose validators are known.
     #[must_use]
     pub fn verify(&self, genesis: &Genesis, signatures: bool, progress: Progress<'_>) -> MaintenanceReport {
+        if let Err(fault) = crate::store::rescued::check_adopted(self.lock.dir()) {
+            return MaintenanceReport { sound: Vec::new(), faults: vec![fault] };
+        }
         let Findings { mut report, damaged, first_damage, .. } = self.examine(genesis, signatures, progress);
         let is_listed = damaged.without(&damage::load(self.lock.dir())).is_empty();
         report.faults.extend(first_damage.map(|fault| fault.among(&damaged, is_listed)));

@@ -16,7 +16,7 @@ use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
 use super::journal::last_signed::{LastSigned, exposed_tip};
-use super::journal::open_history::OpenHistory;
+use super::journal::open_history::{OpenHistory, discard_copy};
 use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
 use super::ledger::base::Base;
 use super::ledger::published::{CheckpointThread, Checkpoints, Published};
@@ -114,7 +114,9 @@ impl Store {
                 let file = history_files::lock_file(&at.path)?;
                 let watched = file.try_clone().map_err(failed("open", &at.path))?;
                 let watched = OpenHistory::new(watched, &configured.path, &at.path);
-                (StoredJournal::read_file(StoreFile::History, file)?, Some(watched))
+                let journal = StoredJournal::read_file(StoreFile::History, file)?;
+                discard_copy(&configured.path, &at.path, &journal);
+                (journal, Some(watched))
             }
             None => (open_journal(dir)?, None),
         };

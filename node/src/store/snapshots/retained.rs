@@ -270,6 +270,7 @@ pub(in crate::store) fn files_in(dir: &Path) -> impl Iterator<Item = PathBuf> + 
 /// [`SnapshotError`]
 pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Summary, SnapshotError> {
     let _lock = DirectoryLock::of_data(dir)?;
+    crate::store::rescued::check_adopted(dir)?;
     let no_data = || StoreError::NoData { dir: dir.to_owned() };
     let database = DatabaseFile::look_at(StoreFile::Ledger, dir)?.ok_or_else(no_data)?;
     layout_of(StoreFile::Ledger, &database, genesis.hash())?; // refuses another network

@@ -136,7 +136,37 @@ fn a_start_takes_the_further_one_of_a_history_and_its_rescue_d_32() {
     fs::rename(path, rescued(1)).unwrap();
     fs::write(path, &old).unwrap();
     run_to(&stopped, 12);
-    assert!(fs::read(path).unwrap() == old);
+    assert!(!path.exists(), "the stale copy must not outlive the rescue");
+}
+
+/// Regression test: the second rescue of a second took the name of the first, and removed it as its predecessor.
+#[cfg(unix)]
+#[test]
+fn a_history_survives_the_deletion_of_its_rescues_d_32() {
+    let stopped = Stopped::at(3);
+    let mut running = start(&stopped);
+    for _ in 0..6 {
+        let files = stopped.history.path.parent().unwrap().read_dir().unwrap().map(|file| file.unwrap().path());
+        let mut histories =
+            files.filter(|file| file.to_str().unwrap().starts_with(stopped.history.path.to_str().unwrap()));
+        fs::remove_file(histories.next().unwrap()).unwrap();
+        running.run_to(running.reader.tip().0 + 1).unwrap();
+    }
+    let tip = running.reader.tip();
+    drop(running);
+    run_to(&stopped, tip.0 + 3);
+}
+
+/// Regression test: reads pushed the latest blocks out of the cache, from which they are saved.
+#[test]
+fn the_latest_blocks_stay_in_memory_while_old_ones_are_read_d_32() {
+    let stopped = Stopped::at(3);
+    let mut running = start(&stopped);
+    running.run_to(170).unwrap();
+    let read = |height| running.reader.block(Height(height)).unwrap().unwrap();
+    let latest = read(165);
+    (1..=138).for_each(|height| drop(read(height)));
+    assert!(std::sync::Arc::ptr_eq(&latest, &read(165)));
 }
 
 #[test]

@@ -58,6 +58,7 @@ pub(crate) fn back_up(
     genesis: &Genesis,
     progress: Progress<'_>,
 ) -> Result<Backup, BackupError> {
+    crate::store::rescued::check_adopted(from)?;
     let source = Source::open(from, history, genesis.hash())?;
     check_place(from, to)?;
     let lock = DirectoryLock::acquire(to).map_err(|error| match error {

@@ -210,6 +210,41 @@ fn an_export_takes_the_rescued_history_d_32() {
     assert!(check(&Case { ending: Ending::Stop, is_exported: true, ..case }));
 }
 
+/// Returns a sole validator that has stopped itself during or after `accident`.
+fn stopped_by(accident: &str) -> (Site, Case) {
+    let case = Case { has_blocks: false, ..restore(&[]) };
+    let site = Site::new(&case);
+    let mut node = prepare(&site, &case);
+    site.shell(accident).ok();
+    assert_eq!(node.process.wait().code(), Some(4));
+    (site, case)
+}
+
+/// Regression test: `rsync --delete-after` removed the rescue of a node that had stopped by then.
+#[test]
+fn a_node_outlasts_a_slow_restore_that_deletes_its_rescue_d_32() {
+    let slowly = "for step in $(seq 50); do echo >>disk/node/data/.copying; sleep 0.1; done";
+    let (site, case) = stopped_by(&format!("cp -a backup/node disk/; {slowly}; rm disk/node/history.rescued-*"));
+    resume(&site, &case, 0).unwrap();
+}
+
+#[test]
+fn a_second_restore_that_leaves_no_trace_disables_signing_d_32() {
+    let (site, case) = stopped_by("cp -a backup/node disk/");
+    site.shell("rm -r disk/node; cp -a backup/node disk/; timed history export moved").fails_with("is an old copy");
+    assert!(resume(&site, &case, 0).unwrap_err().contains("disabled"));
+}
+
+#[test]
+fn saved_data_is_not_overlooked_and_a_restore_may_spare_only_the_configured_history_d_32() {
+    let (site, case) = stopped_by("rm disk/node/data/ledger.redb");
+    for words in ["db verify", "db compact", "db backup out", "snapshot export out", "relaunch export"] {
+        site.shell(&format!("timed {words} >&2")).fails_with("put that back with `timed db repair");
+    }
+    site.shell("timed db repair; timed db verify; rm disk/node/history.rescued-*").ok();
+    resume(&site, &case, 0).unwrap();
+}
+
 #[test]
 fn mounts_are_no_accident_and_a_history_that_is_mounted_alone_is_rescued_in_place_d_32() {
     if !(can_mount() && has_programs(&["nsenter"])) {

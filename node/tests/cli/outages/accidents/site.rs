@@ -43,7 +43,7 @@ impl Site {
         }
         shell.args(["bash", "-euc", &format!("cd \"$0\"; {script}"), text(&self.network.path(""))]);
         let programs = std::env::var("ACCIDENT_PROGRAMS").map(|dir| dir + ":").unwrap_or_default();
-        shell.env("PATH", programs + &installed_path());
+        shell.env("TMPDIR", self.network.path("")).env("PATH", programs + &installed_path());
         shell.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
         shell.envs([
             ("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0"),
