@@ -80,6 +80,7 @@ fn follow_advice(site: &Site, case: &Case) {
 
 /// Waits until the validator signs again, and checks what it signs. Returns its reason if it does not sign.
 fn resume(site: &Site, case: &Case, top: u64) -> Result<(), String> {
+    let before = site.log().len();
     let repaired = || site.log().contains("`timed db repair").then(|| site.shell("timed db repair"));
     let node = site.start().or_else(|| repaired().and_then(|_| site.start())).ok_or("it does not start")?;
     let assert_one_chain = || {
@@ -88,14 +89,14 @@ fn resume(site: &Site, case: &Case, top: u64) -> Result<(), String> {
     };
     poll(|| {
         assert_one_chain();
-        let status = site.ask(&node, "masternodestatus").out;
+        let log = site.log().split_off(before);
+        let needed = log.split_once("needs block ").and_then(|(_, rest)| rest.split('"').next()?.parse::<u64>().ok());
         // Three validators decide a lost block again.
-        let is_block_lost =
-            case.validators == 1 && status.contains(&format!("needs block {}", site.witness.height() + 1));
-        match status {
-            status if status.contains("\"disabled\"") || is_block_lost => Ok(Err(status)),
-            status if status.contains("\"enabled\"") && node.is_ready() => Ok(Ok(())),
-            status => Err(status),
+        let is_block_lost = case.validators == 1 && needed > Some(site.witness.height());
+        match log {
+            log if log.contains("signing disabled") || is_block_lost => Ok(Err(log)),
+            log if log.contains("signing enabled") && node.is_ready() => Ok(Ok(())),
+            log => Err(log),
         }
     })?;
     let payment = site.pay(&node, 6);
@@ -140,7 +141,8 @@ fn check(case: &Case) -> bool {
     // A node that has ended cannot save a file, so its next start must report the loss.
     let could_save = case.late_files.is_empty() && matches!(case.ending, Ending::Remedy | Ending::Stop);
     let reports = if could_save { told.clone() } else { site.log() };
-    let is_loss_told = ["are lost", "may be lost"].iter().any(|words| reports.contains(words));
+    let is_loss_told =
+        ["are lost", "may be lost", "damaged on the disk: block"].iter().any(|words| reports.contains(words));
     assert!(kept >= top || is_loss_told, "lost untold: {kept} of {top} blocks are left");
     assert!(
         kept >= top || !could_save || !case.accident.spares_content(),

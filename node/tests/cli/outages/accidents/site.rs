@@ -81,10 +81,14 @@ impl Site {
 
     /// Pays from a wallet without memory, which spends a coin again if the node has forgotten the first payment.
     pub fn pay(&self, node: &Node, amount: u8) -> Ran {
-        self.ask(
-            node,
-            &format!("--mnemonic-file mnemonic.txt --state-dir wallet-{amount} send {PAYEE} {amount} --wait 60"),
-        )
+        let wallet = format!("--mnemonic-file mnemonic.txt --state-dir wallet-{amount}");
+        let paid = self.ask(node, &format!("{wallet} send {PAYEE} {amount} --wait 60"));
+        if let Some(txid) = paid.out.lines().next() {
+            // A sole validator waits for no connection, so the witness might learn of the payment only from a block.
+            let payment = self.ask(node, &format!("getrawtransaction {txid}")).out;
+            self.ask(&self.witness, &format!("sendrawtransaction {payment}"));
+        }
+        paid
     }
 
     /// Returns the final balance of the payee, in TIME.
