@@ -41,19 +41,27 @@ impl Required {
     fn check(&self, client: &Client, turn: usize, answer: Answer) -> Result<Option<SignedHeader>, String> {
         let fault = |what: &str| format!("{what} the checkpoint {}", self.checkpoint);
         if answer.may_lag() {
-            return Err(fault("its chain ends below"));
+            return Err(fault("it may be catching up, since its chain ends below"));
         }
         // Nodes prune by default. They give this reason only for heights up to their tip.
         let entry = if answer.is_refused_as("unknown-block") {
             if !self.has_warned.swap(true, Ordering::Relaxed) {
-                client.host.notify(&format!("{UNCHECKED}: the node at {} has pruned its block", client.url_at(turn)));
+                client.host.notify(&format!(
+                    "{UNCHECKED}: the node at {} lacks its block; give a newer one",
+                    client.url_at(turn)
+                ));
             }
             None
         } else {
             let [entry]: [SignedHeader; 1] = answer.parse().map_err(|_| fault("it does not show the block of"))?;
             let bytes = hex::decode(&entry.header).unwrap_or_default();
             if !decode_file(&bytes, bytes.len()).is_ok_and(|header: Header| header.hash() == self.checkpoint.hash) {
-                return Err(fault("its chain contradicts"));
+                let why = fault("its chain contradicts");
+                // The next node may lack the block, and would hide that the checkpoint is in dispute.
+                if client.node_count() > 1 {
+                    client.host.notify(&format!("the node at {} is not used: {why}", client.url_at(turn)));
+                }
+                return Err(why);
             }
             Some(entry)
         };

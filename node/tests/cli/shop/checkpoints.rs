@@ -109,5 +109,8 @@ fn a_node_that_has_pruned_the_checkpoint_is_used_with_a_warning() {
         assert!(ran.out.contains("paid"), "{}", ran.out);
         assert_eq!(ran.err.matches("the checkpoint was not checked").count(), 1, "{}", ran.err);
     }
+    let both = format!("--rpc {} --cookie {} {pruned}", net.url(), net.cookie().display());
+    let disputed = net.cli(&format!("{both} --trust 1:{}:1 status {link}", "ab".repeat(32)));
+    assert!(disputed.err.contains("is not used: its chain contradicts"), "{}", disputed.err);
     assert!(!net.cli(&format!("--trust {trust} status {link}")).ok().err.contains("checkpoint"));
 }
