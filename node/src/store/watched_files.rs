@@ -20,6 +20,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 use timecoin_protocol::validator::Height;
 
 /// Number of the latest segments that are held open. They have all blocks above the ledger's checkpoint.
@@ -48,7 +49,7 @@ pub(super) struct Held {
 #[derive(Debug)]
 pub(super) enum Content {
     Database { file: StoreFile, disk: LiveFile, last_commit: Option<u64> },
-    Segment { number: u64, disk: FileBackend, last_block: Option<Height> },
+    Segment { number: u64, disk: FileBackend, last_block: Option<Height>, modified: Option<SystemTime> },
 }
 
 impl Held {
@@ -59,10 +60,14 @@ impl Held {
                 let found = disk.last_commit().or(*last_commit);
                 found < std::mem::replace(last_commit, found)
             }
-            Content::Segment { number, disk, last_block } => {
-                let found = blocks.end_of(*number).filter(|end| has_place(disk, *end));
-                std::mem::replace(last_block, found)
-                    .is_some_and(|before| found != Some(before) && is_vacant(disk, before))
+            Content::Segment { number, disk, last_block, modified } => {
+                let end = blocks.end_of(*number);
+                let date = self.open.file.metadata().and_then(|file| file.modified()).ok();
+                // An unchanged file is not read, so that a hung disk holds up only the next block.
+                let has_changed = std::mem::replace(modified, date) != date || end != *last_block;
+                has_changed
+                    && std::mem::replace(last_block, end.filter(|end| has_place(disk, *end)))
+                        .is_some_and(|before| is_vacant(disk, before))
             }
         };
         let path = self.open.path.display();
@@ -91,7 +96,7 @@ impl WatchedFiles {
         let name = self.find_segment(&path);
         let open = OpenFile::new(File::open(&name)?, &path, &name);
         let disk = FileBackend::new(open.file.try_clone()?).map_err(io::Error::other)?;
-        let content = Content::Segment { number, disk, last_block: None };
+        let content = Content::Segment { number, disk, last_block: None, modified: None };
         let mut held = lock(&self.held);
         held.entry(path).or_insert(Held { open, content, is_overwritten: false });
         let segments = held.iter().filter(|(_, held)| matches!(held.content, Content::Segment { .. }));

@@ -7,9 +7,11 @@ use timecoin_harness::{NetworkDirectory, Node, Ran, command, installed_path, pol
 
 /// Scripts that act on the path `$F`.
 const MOVE: &str = "mv $F away";
-const DELETE: &str = "rm -r $F";
+/// The node may save its data into a directory before `rm` has removed that.
+const DELETE: &str = "rm -r $F || [ -d $F ]";
 /// The copy is outdated by the time that it arrives. A running node may delete a file while `cp` lists it.
-const REPLACE: &str = "cp -a $F copy || true; sleep 0.5; [ -f $F ] || rm -r $F; mv -T copy $F";
+const REPLACE: &str = "cp -a $F copy || true; sleep 0.5
+    if [ -f $F ]; then mv copy $F; else rm -r $F || true; mkdir -p $F; cp -aT copy $F; rm -r copy; fi";
 const HISTORY: &str = "node-1/validator.key.history";
 
 /// The operator of `node-1`, without which no block is decided.
