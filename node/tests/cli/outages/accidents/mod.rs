@@ -29,7 +29,7 @@ fn prepare(site: &Site, case: &Case) -> Node {
     let node = site.start().unwrap();
     node.await_ready();
     site.pay(&node, 5).ok();
-    until("the payment at the witness", || site.paid(&site.witness) == 5);
+    until("the payment at the witness", || site.paid(&site.witness) == [5, 0]);
     advance(&node);
     node
 }
@@ -107,8 +107,9 @@ fn resume(site: &Site, case: &Case, top: u64) -> Result<(), String> {
     let [own, seen] = [&node, &site.witness].map(|node| site.ask(node, &format!("getblockhash {top}")));
     assert!(own.code != 0 || own.out == seen.out, "signed twice: block {top}");
     payment.ok();
-    assert!(site.paid(&node) == 11, "signed twice: the first payment is gone");
-    until("both payments at the witness", || site.paid(&site.witness) == 11);
+    assert!(site.paid(&node) == [11, 0], "signed twice: the first payment is gone");
+    // The witness would refuse a second spend. It may have missed the votes, and then waits for a block.
+    until("both payments at the witness", || matches!(site.paid(&site.witness), [11, 0] | [5, 6]));
     site.witness.await_height(node.height());
     Ok(())
 }

@@ -91,9 +91,9 @@ impl Site {
         paid
     }
 
-    /// Returns the final balance of the payee, in TIME.
-    pub fn paid(&self, node: &Node) -> u64 {
+    /// Returns the payee's final and pending money, in TIME.
+    pub fn paid(&self, node: &Node) -> [u64; 2] {
         let balance = self.ask(node, &format!("getbalance {PAYEE}")).ok().json();
-        balance["final"].as_u64().unwrap() / 100_000_000
+        ["final", "pending"].map(|state| balance[state].as_u64().unwrap() / 100_000_000)
     }
 }
