@@ -28,7 +28,7 @@ pub(super) struct OpenFile {
     is_anonymous: bool,
 }
 
-fn id_at(path: &Path) -> Option<(u64, u64)> {
+pub(super) fn id_at(path: &Path) -> Option<(u64, u64)> {
     file_id(&path.metadata().ok()?)
 }
 

@@ -7,11 +7,13 @@ use super::blocks::segment::{self, Stored};
 use super::blocks::segments::{Segments, heights_of};
 use super::database::LiveFile;
 use super::directory::{create_durably, failed, remove};
+use super::journal::open_history::OpenHistory;
 use super::open_file::Place;
 use super::rename::rename_durably;
 use super::watched_files::{Content, Held};
-use super::{ChainReader, Heights, SEGMENT_FOLDER, StoreError, StoreFile, maintenance, suspect_ledger};
+use super::{ChainReader, Heights, JournalFile, SEGMENT_FOLDER, StoreError, StoreFile, maintenance, suspect_ledger};
 use crate::platform::link_target;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
@@ -28,14 +30,49 @@ const QUIET_PAUSES: usize = 4;
 const PAUSES_MAX: usize = 1_200;
 /// Number of blocks that share a write, which bounds the memory.
 const COPIED_BLOCKS_MAX: usize = 64;
+const HISTORY_UNSAVED: &str = "Do not stop the node, which has the only copy: let it write to that directory. It then \
+                               saves the history, and stops";
+const HISTORY_LOST: &str = "It is lost: before any start, remove the file in its place, which is stale, and follow \
+                            \"Signing is disabled\" in RECOVERY.md";
 
 /// Returns the name of the saved copy of a database, which is on the same disk.
 pub(super) fn copy_of(database: &Path) -> PathBuf {
     link_target(database).with_extension("rescued")
 }
 
+/// Saves the vote history and then the data, and returns the outcome for the operator. Unless it `is_hurried`, it waits
+/// for the end of the accident, and for as long as the history exists only in memory: after an exit, a restored copy
+/// could pass for the real one.
+pub(super) fn save_all(
+    chain: &ChainReader,
+    dir: &Path,
+    journal: &mut JournalFile,
+    files: &mut BTreeMap<PathBuf, Held>,
+    tell: impl Fn(&str),
+    is_hurried: impl Fn() -> bool,
+) -> String {
+    // A temporary network that is being removed must leave no note behind.
+    let outdate_copies = |journal: &JournalFile| dir.exists().then(|| journal.outdate_copies());
+    journal.history.iter_mut().for_each(OpenHistory::set_aside);
+    outdate_copies(journal);
+    tell(
+        "The node saves what it can, and stops once its files no longer change. If it is killed first, blocks may be lost",
+    );
+    loop {
+        let (of_history, of_data) = until_quiet(dir, &is_hurried, || (journal.secure(), save(chain, dir, files)));
+        outdate_copies(journal);
+        journal.history.iter().for_each(OpenHistory::leave_copy);
+        match of_history {
+            Ok(None) => return of_data,
+            Ok(Some(warning)) => return format!("{of_data}. Note that {warning}"),
+            Err(error) if is_hurried() => return format!("{of_data}. The node {error}. {HISTORY_LOST}"),
+            Err(error) => tell(&format!("The node {error}. {HISTORY_UNSAVED}")),
+        }
+    }
+}
+
 /// Repeats `save` while `dir` changes. `rm -r` or `rsync --delete` may take further files, or those that were saved.
-pub(super) fn until_quiet(dir: &Path, is_hurried: impl Fn() -> bool, mut save: impl FnMut() -> String) -> String {
+fn until_quiet<T>(dir: &Path, is_hurried: impl Fn() -> bool, mut save: impl FnMut() -> T) -> T {
     let dates = || {
         let files = ["", SEGMENT_FOLDER, "snapshots"].into_iter().flat_map(|name| dir.join(name).read_dir()).flatten();
         Vec::from_iter(files.map(|file| file.ok()?.metadata().ok()?.modified().ok()))
@@ -54,7 +91,8 @@ pub(super) fn until_quiet(dir: &Path, is_hurried: impl Fn() -> bool, mut save: i
 }
 
 /// Saves the blocks in memory, and the files that are only open. Returns the outcome for the operator.
-pub(super) fn save<'a>(chain: &ChainReader, dir: &Path, files: impl Iterator<Item = &'a Held>) -> String {
+fn save(chain: &ChainReader, dir: &Path, files: &mut BTreeMap<PathBuf, Held>) -> String {
+    let mishaps: String = files.values_mut().filter_map(|file| Some(file.look(&chain.blocks).err()? + "; ")).collect();
     let network = chain.blocks.files().network;
     let target = segments(&dir.join(RESCUED_BLOCKS), network);
     // The copies report a failure.
@@ -62,7 +100,7 @@ pub(super) fn save<'a>(chain: &ChainReader, dir: &Path, files: impl Iterator<Ite
     let mut blocks = Heights::default();
     let mut results = vec![copy_blocks(chain.blocks.latest(), &target, &mut blocks)];
     let mut saved = Vec::new();
-    for held in files {
+    for held in files.values() {
         match &held.content {
             Content::Database { file: StoreFile::Ledger, .. } if held.is_overwritten => {
                 chain.published.database.abandon();
@@ -84,8 +122,9 @@ pub(super) fn save<'a>(chain: &ChainReader, dir: &Path, files: impl Iterator<Ite
     let failure = results.into_iter().find_map(Result::err);
     let failure = failure.map(|error| format!(" (saving more has failed: {})", crate::failure::root_cause(&error)));
     format!(
-        "the node was at block {}, and has saved {saved} for its next start{}. Any other blocks of deleted or overwritten \
-         files are lost, unless a peer or a backup has them. Let any copying end, run `timed db repair`, and start the node",
+        "{mishaps}the node was at block {}, and has saved {saved} for its next start{}. Any other blocks of deleted or \
+         overwritten files are lost, unless a peer or a backup has them. Let any copying end, run `timed db repair`, and \
+         start the node",
         chain.tip(),
         failure.unwrap_or_default()
     )

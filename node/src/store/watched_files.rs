@@ -7,7 +7,6 @@
 use super::blocks::segment::{has_place, is_vacant};
 use super::blocks::{BlockStore, folder::name_of};
 use super::database::LiveFile;
-use super::journal::open_history::OpenHistory;
 use super::open_file::{OpenFile, Place};
 use super::{ChainReader, JournalFile, StoreError, StoreFile, rescued};
 use crate::mutex::lock;
@@ -25,8 +24,6 @@ use timecoin_protocol::validator::Height;
 
 /// Number of the latest segments that are held open. They have all blocks above the ledger's checkpoint.
 pub(super) const SEGMENTS_HELD: usize = 2;
-const HISTORY_LOST: &str = "It is lost: before any start, remove the file in its place, which is stale, and follow \
-                            \"Signing is disabled\" in RECOVERY.md";
 
 /// The databases and the latest segments of a data directory.
 #[derive(Debug, Default)]
@@ -54,7 +51,7 @@ pub(super) enum Content {
 
 impl Held {
     /// Returns a warning if the file was renamed, and the mishap as an error if it is lost.
-    fn look(&mut self, blocks: &BlockStore) -> Result<Option<String>, String> {
+    pub(super) fn look(&mut self, blocks: &BlockStore) -> Result<Option<String>, String> {
         self.is_overwritten |= match &mut self.content {
             Content::Database { disk, last_commit, .. } => {
                 let found = disk.last_commit().or(*last_commit);
@@ -130,7 +127,6 @@ impl WatchedFiles {
     }
 
     /// Looks for all files of `chain`, and logs any change. If one is lost, it saves what it can, and fails once.
-    /// It waits for the end of the accident only until it `is_hurried`.
     pub(crate) fn check(
         chain: &ChainReader,
         journal: &mut JournalFile,
@@ -142,26 +138,11 @@ impl WatchedFiles {
         let of_data = held.values_mut().map(|file| file.look(&chain.blocks));
         let found: Result<Vec<_>, _> = std::iter::once(of_history).chain(of_data).collect();
         let Err(mishap) = found.map(|moved| files.show(moved.into_iter().flatten())) else { return Ok(()) };
-        // A temporary network that is being removed must leave no note behind.
-        let outdate_copies = |journal: &JournalFile| dir.exists().then(|| journal.outdate_copies());
-        journal.history.iter_mut().for_each(OpenHistory::set_aside);
-        outdate_copies(journal);
-        files.is_lost.store(true, Ordering::Relaxed);
-        files.show([format!(
-            "{mishap}. The node saves what it can, and stops once its files no longer change. If it is killed first, \
-             blocks may be lost"
-        )]);
-        let outcome = rescued::until_quiet(dir, is_hurried, || {
-            let of_history = match journal.secure() {
-                Ok(warning) => warning.map(|warning| format!(". Note that {warning}")).unwrap_or_default(),
-                Err(error) => format!(". The node {error}. {HISTORY_LOST}"),
-            };
-            let mishaps: Vec<_> = held.values_mut().filter_map(|file| file.look(&chain.blocks).err()).collect();
-            [mishaps, vec![rescued::save(chain, dir, held.values())]].concat().join("; ") + &of_history
-        });
-        outdate_copies(journal);
-        journal.history.iter().for_each(OpenHistory::leave_copy);
-        Err(StoreError::lost(dir, outcome))
+        let tell = |state: &str| {
+            files.is_lost.store(true, Ordering::Relaxed);
+            files.show([format!("{mishap}. {state}")]);
+        };
+        Err(StoreError::lost(dir, rescued::save_all(chain, dir, journal, &mut held, tell, is_hurried)))
     }
 
     fn show(&self, warnings: impl IntoIterator<Item = String>) {

@@ -220,7 +220,14 @@ fn a_validator_votes_on_whatever_happens_to_its_history_d_32() {
             "{configure}; timed history export --config node-1/config.toml out && exit 1; {refused_start}"
         ));
 
-        let told = operator.cause_stop("mv disk gone; touch disk; rm -r gone");
+        let unwritable = "mv disk gone; touch disk; rm -r gone";
+        operator.cause(unwritable, &["Do not stop the node"]);
+        operator.cause_stop("rm disk");
+        operator.node = start(&operator.network, operator.others.first());
+        operator.node.await_blocks(2);
+
+        operator.cause(unwritable, &["Do not stop the node"]);
+        let told = operator.cause_stop(&format!("kill {}", operator.node.process.id()));
         assert!(told.contains("cannot be written again") && told.contains("It is lost"), "{told}");
     }
 }

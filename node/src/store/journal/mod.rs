@@ -378,7 +378,7 @@ impl JournalFile {
         self.history.as_mut().map_or(Ok(None), |history| history.secure(&mut self.file))
     }
 
-    /// Makes every older copy of the vote history count as stale, whatever happens to the node's directories (D-32).
+    /// Tries to leave a note outside the node's directories, by which older copies of the history count as stale (D-32).
     pub(super) fn outdate_copies(&self) {
         if let Some(note) =
             self.last_signed.as_ref().filter(|_| self.head.history().is_some_and(|it| it.voted.is_some()))

@@ -9,9 +9,9 @@
 use super::history::HistoryHead;
 use super::log_file::LogFile;
 use super::{JournalHead, StoredJournal, history_files::peek};
-use crate::platform::{anchored, create_link, create_private_file, file_id, link_target, with_suffix};
+use crate::platform::{anchored, create_link, create_private_file, link_target, with_suffix};
 use crate::store::directory::{create_durably, failed, is_missing};
-use crate::store::open_file::{OpenFile, Place};
+use crate::store::open_file::{OpenFile, Place, id_at};
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
 use crate::wallet::{directory_of, replace_private, sync_directory};
@@ -48,8 +48,7 @@ pub(crate) fn current_history(path: &Path) -> PathBuf {
 /// Removes the file at the `configured` path before `history` goes on in its rescued file `name`. That copy is stale
 /// from then on, and would come to life if the rescue were removed.
 pub(in crate::store) fn discard_copy(configured: &Path, name: &Path, history: &StoredJournal) {
-    let id = |path: &Path| file_id(&path.metadata().ok()?);
-    if name != configured && id(name).is_none_or(|own| id(configured) != Some(own)) && history.is_complete() {
+    if name != configured && id_at(name).is_none_or(|own| id_at(configured) != Some(own)) && history.is_complete() {
         let _ = std::fs::remove_file(link_target(configured));
     }
 }
