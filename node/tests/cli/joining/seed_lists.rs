@@ -12,8 +12,12 @@ use tokio::runtime::Runtime;
 const NAME: &str = "/dnsaddr/seeds.test";
 /// Length of the header of a DNS message, in bytes.
 const HEADER_BYTES: usize = 12;
+/// Types of records.
+const A: u8 = 1;
+const TXT: u8 = 16;
 
-/// A DNS server that answers every question for a list with the same TXT records, and no other question.
+/// A DNS server that answers every question for a list with the same TXT records, and one for `tcp.test` only over
+/// TCP. All other names are silent.
 struct Dns {
     seeds: Arc<Mutex<Vec<String>>>,
     /// A script that runs its arguments with this server as the system's.
@@ -46,15 +50,21 @@ impl Dns {
     }
 }
 
-/// Returns a response with the question of `query`, and a record for each seed that lasts a second.
+/// Returns a response with the question of `query`, and records that last a second: the seeds, or 127.0.0.1.
 fn response(query: &[u8], flags: u16, seeds: &[String]) -> Vec<u8> {
     let name_bytes = query[HEADER_BYTES..].iter().position(|byte| *byte == 0).unwrap() + 1;
-    let counts = [flags, 1, seeds.len() as u16, 0, 0].map(u16::to_be_bytes);
+    let kind = query[HEADER_BYTES + name_bytes + 1];
+    let text = |text: String| [&[text.len() as u8], text.as_bytes()].concat();
+    let records = match kind {
+        TXT => seeds.iter().map(|seed| text(format!("dnsaddr={seed}"))).collect(),
+        A => vec![Ipv4Addr::LOCALHOST.octets().to_vec()],
+        _ => Vec::new(),
+    };
+    let counts = [flags, 1, records.len() as u16, 0, 0].map(u16::to_be_bytes);
     let mut message = [&query[..2], counts.as_flattened(), &query[HEADER_BYTES..][..name_bytes + 4]].concat();
-    for record in seeds.iter().map(|seed| format!("dnsaddr={seed}")) {
-        let length = record.len() as u8;
-        message.extend([0xc0, HEADER_BYTES as u8, 0, 16, 0, 1, 0, 0, 0, 1, 0, length + 1, length]);
-        message.extend(record.bytes());
+    for record in records {
+        message.extend([0xc0, HEADER_BYTES as u8, 0, kind, 0, 1, 0, 0, 0, 1, 0, record.len() as u8]);
+        message.extend(record);
     }
     message
 }
@@ -76,6 +86,9 @@ async fn serve(listener: TcpListener, seeds: Arc<Mutex<Vec<String>>>) {
             while let Ok(length) = stream.read_u16().await {
                 let mut query = vec![0; length.into()];
                 stream.read_exact(&mut query).await?;
+                if !["_dnsaddr", "tcp"].iter().any(|start| query[HEADER_BYTES + 1..].starts_with(start.as_bytes())) {
+                    continue;
+                }
                 let message = response(&query, 0x8580, &seeds.lock().unwrap());
                 stream.write_u16(message.len() as u16).await?;
                 stream.write_all(&message).await?;
@@ -139,4 +152,20 @@ fn a_silent_name_in_a_list_is_named_and_hides_no_other_seed_n_18() {
     node.await_health("the DNS lookup of retired.test failed: no server answers for this name");
     dns.list(vec![silent.clone(), working.address().to_owned(), silent, NAME.to_owned()]);
     node.await_ready();
+}
+
+/// Regression test: the node never asked the system, which has further sources and settings.
+#[test]
+fn a_name_that_only_the_system_finds_is_used_and_silent_ones_hold_up_no_stop_n_18() {
+    if !can_mount() {
+        return;
+    }
+    let (dns, (working, network)) = (Dns::start(), seed());
+    let silent = (0..20).map(|number| format!("/dns4/retired-{number}.test/tcp/1/p2p/{}", PeerId::random()));
+    dns.list(silent.chain([working.address().replace("/ip4/127.0.0.1", "/dns4/tcp.test")]).collect());
+    // With this option the C library asks over TCP, where it waits for ever.
+    let mut timed = network.wrapped(&dns.wrapper(), "follower");
+    let node = Node::start(timed.env("RES_OPTIONS", "use-vc").args(["--bootstrap", NAME]));
+    node.await_ready();
+    node.stop("-TERM");
 }

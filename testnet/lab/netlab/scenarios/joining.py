@@ -12,7 +12,7 @@ from netlab.lab import Lab
 from netlab.measure import follows
 from netlab.node import GENESIS, LISTEN_ON_BOTH_IPS, Node
 from netlab.scenario import Verdict, scenario
-from netlab.shell import ip
+from netlab.shell import ip, spawn
 from netlab.timing import after, since, wait
 
 JOINS = "joins"
@@ -92,6 +92,32 @@ def resolv_conf(lab: Lab) -> Verdict:
     for node in (later, changed):
         node.resolv.write_text(f"nameserver {DNS}\n")
     return _joiners(lab, leader, cases, 60)
+
+
+@scenario
+def dns_nearby(lab: Lab) -> Verdict:
+    """The DNS server is a router at a link-local address, or runs on the node's machine without a resolv.conf."""
+    leader = lab.node()
+    lab.launch([leader])
+    by_name = leader.address("/dns4/seed.test")
+    records = [f"--host-record=seed.test,{leader.site.ip}", f"--txt-record=_dnsaddr.seed.test,dnsaddr={by_name}"]
+    server = ["dnsmasq", "-d", "-C", "/dev/null", "--no-resolv", "--no-hosts", "--local=/test/", *records]
+    routed, local = lab.public(2)
+    ip(f"addr add fe80::1/64 dev {routed.site.ns} nodad")
+    # Without the server's zone, questions would leave through this interface.
+    ip(
+        "addr add fe80::2/64 dev eth0 nodad",
+        "link add other0 up type veth peer name other1",
+        "link set other1 up",
+        "route add fe80::/64 dev other0 metric 1",
+        ns=routed.site.ns,
+    )
+    routed.resolv.write_text("nameserver fe80::1%eth0\n")
+    spawn("dns", *server)
+    local.resolv.write_text("")
+    spawn("dns", "ip", "netns", "exec", local.site.ns, *server)
+    cases = {"link-local": routed, "on its machine": local}
+    return _joiners(lab, leader, {name: node.start(["/dnsaddr/seed.test"]) for name, node in cases.items()})
 
 
 @scenario

@@ -2,40 +2,51 @@
 //!
 //! A `/dnsaddr` name lists further addresses in TXT records, which may have names themselves. libp2p's DNS transport
 //! resolves those in turn, so one silent name would hide all others. It also reads the system's configuration only
-//! once. So we use its resolver directly.
+//! once. So we use its resolver, hickory, directly.
+//!
+//! Hickory knows only the hosts file and the system's main DNS servers. A host name for which it has no prompt answer
+//! also goes to the [system's resolver](system), which knows multicast DNS and the servers of a VPN. That one comes
+//! second, since it needs a thread for each name, waits for a dead server, and reads no TXT records.
+
+mod system;
+mod zones;
 
 use crate::bounds::ADDRESSES_PER_PEER_MAX;
 use crate::failure::root_cause;
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use hickory_resolver::config::{NameServerConfig, ResolverConfig, ResolverOpts};
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::RData;
-use hickory_resolver::{TokioResolver, system_conf};
+use hickory_resolver::system_conf;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use rand::seq::SliceRandom;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
+use zones::Zones;
 
 /// Age at which the system's DNS configuration and hosts file are read again.
 const RESOLVER_AGE_MAX: Duration = Duration::from_secs(5);
 /// Timeout of the lookup of one name. A long list comes over TCP, which takes three round trips in all.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time without an answer after which the system's resolver is asked as well.
+const SYSTEM_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of addresses behind a `/dnsaddr` name.
 const LISTED_ADDRESSES_MAX: usize = 32;
 /// Maximum number of names that are looked up for one address. Lists may name each other.
 const LOOKUPS_MAX: usize = 32;
 
-/// The system's resolver, which follows changes of its configuration.
+/// A resolver that follows changes of the system's configuration.
 #[derive(Default)]
 pub(super) struct Dns(Mutex<Option<Resolver>>);
 
 /// The system's DNS configuration at one time. It asks two servers at once.
 #[derive(Clone)]
 struct Resolver {
-    inner: TokioResolver,
+    inner: hickory_resolver::Resolver<Zones>,
     has_servers: bool,
     read_at: Instant,
 }
@@ -102,13 +113,14 @@ impl Dns {
 }
 
 impl Resolver {
-    /// Reads the configuration, which blocks. Without one, only the hosts file is used.
+    /// Reads the configuration, which blocks. Without one, a server on this machine is asked, as by the C library.
     fn read() -> Result<Self, String> {
         let system = system_conf::read_system_conf()
             .inspect_err(|error| tracing::debug!(%error, "the system has no usable DNS configuration"));
         let has_servers = system.is_ok();
-        let (config, options) = system.unwrap_or_default();
-        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).with_options(options);
+        let local = ResolverConfig::from_name_servers(vec![NameServerConfig::udp_and_tcp(Ipv4Addr::LOCALHOST.into())]);
+        let (config, options) = system.unwrap_or((local, ResolverOpts::default()));
+        let builder = hickory_resolver::Resolver::builder_with_config(config, Zones::read()).with_options(options);
         let inner = builder.build().map_err(|error| format!("DNS cannot be set up: {error}"))?;
         Ok(Self { inner, has_servers, read_at: Instant::now() })
     }
@@ -116,14 +128,34 @@ impl Resolver {
     /// Returns the addresses that the name in `address` stands for, or the reason why there are none.
     async fn look_up(&self, address: Multiaddr) -> Result<Vec<Multiaddr>, String> {
         let name = name_in(&address).unwrap_or_default();
-        let reason = match timeout(LOOKUP_TIMEOUT, self.query(&name, &address)).await {
+        let by_dns = self.ask_dns(&name, &address).shared();
+        let by_system = timeout(LOOKUP_TIMEOUT, async {
+            match timeout(SYSTEM_DELAY, by_dns.clone()).await {
+                Ok(Ok(found)) => Some(found),
+                _ => ask_system(&name, &address).await,
+            }
+        });
+        let mut found = tokio::select! {
+            Ok(found) = by_dns.clone() => found,
+            Ok(Some(found)) = by_system => found,
+            // The system's errors tell less about the cause.
+            else => by_dns.await?,
+        };
+        // This spreads nodes over the listed peers, and each try begins with others.
+        found.shuffle(&mut rand::rng());
+        found.truncate(if is_list(&address) { LISTED_ADDRESSES_MAX } else { ADDRESSES_PER_PEER_MAX });
+        Ok(found)
+    }
+
+    async fn ask_dns(&self, name: &str, address: &Multiaddr) -> Result<Vec<Multiaddr>, String> {
+        let reason = match timeout(LOOKUP_TIMEOUT, self.query(name, address)).await {
             Ok(Ok(found)) if !found.is_empty() => return Ok(found),
             _ if !self.has_servers => "the system names no DNS server; check /etc/resolv.conf".to_owned(),
             Err(_) | Ok(Err(NetError::Timeout)) => {
                 "no server answers for this name; if other names fail too, check /etc/resolv.conf".to_owned()
             }
             Ok(Err(error)) if !error.is_no_records_found() => root_cause(&error),
-            _ if is_list(&address) => {
+            _ if is_list(address) => {
                 "it has no matching _dnsaddr TXT record; check the name and the peer id".to_owned()
             }
             _ => "the name is unknown, or has no address of this IP version; check its spelling".to_owned(),
@@ -139,12 +171,21 @@ impl Resolver {
             Some(Protocol::Dns6(_)) => self.inner.ipv6_lookup(name).await?,
             _ => self.inner.lookup_ip(name).await?.into(),
         };
-        let mut found: Vec<_> = records.answers().iter().filter_map(|record| expand(address, &record.data)).collect();
-        // This spreads nodes over the listed peers, and each try begins with others.
-        found.shuffle(&mut rand::rng());
-        found.truncate(if is_list(address) { LISTED_ADDRESSES_MAX } else { ADDRESSES_PER_PEER_MAX });
-        Ok(found)
+        Ok(records.answers().iter().filter_map(|record| expand(address, &record.data)).collect())
     }
+}
+
+/// Returns the addresses that the system's resolver makes of `address`, if there are any.
+async fn ask_system(name: &str, address: &Multiaddr) -> Option<Vec<Multiaddr>> {
+    let is_wanted: fn(&IpAddr) -> bool = match address.iter().next()? {
+        Protocol::Dns4(_) => IpAddr::is_ipv4,
+        Protocol::Dns6(_) => IpAddr::is_ipv6,
+        Protocol::Dns(_) => |_| true,
+        _ => return None,
+    };
+    let ips = system::look_up(name)?.await.ok()?.into_iter().filter(is_wanted);
+    let found: Vec<_> = ips.filter_map(|ip| address.replace(0, |_| Some(ip.into()))).collect();
+    (!found.is_empty()).then_some(found)
 }
 
 /// Returns the address that a record makes of `address`. A listed one must end like it, as with the same peer id.
