@@ -22,10 +22,13 @@ use checked::Checked;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, DatabaseError, Durability, StorageBackend, WriteTransaction};
 use std::fs::{File, TryLockError};
-use std::ops::{Deref, DerefMut};
+use std::ops::{Bound, Deref, DerefMut};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+
+/// A position far beyond all data. Its lock still conflicts with one of the whole file.
+const UNUSED_BYTE: Bound<u64> = Bound::Included(1 << 62);
 
 /// Begins a write transaction whose commit is on the disk when it returns.
 ///
@@ -91,10 +94,15 @@ impl DatabaseFile {
     fn at(file: StoreFile, path: &Path) -> Result<Self, StoreError> {
         let (lock, disk) = file.tried(|| {
             let opened = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-            match opened.try_lock() {
-                Err(TryLockError::WouldBlock) => Err(DatabaseError::DatabaseAlreadyOpen),
-                _ => Ok((FileLock(opened.try_clone()?), FileBackend::new(opened)?)),
-            }
+            let lock = FileLock(opened.try_clone()?);
+            let disk = FileBackend::new(opened)?;
+            let is_in_use = if cfg!(windows) {
+                // There a lock also refuses reads through other handles, such as that of a live backup.
+                matches!(disk.try_lock_range(UNUSED_BYTE, UNUSED_BYTE), Ok(false))
+            } else {
+                matches!(lock.0.try_lock(), Err(TryLockError::WouldBlock))
+            };
+            if is_in_use { Err(DatabaseError::DatabaseAlreadyOpen) } else { Ok((lock, disk)) }
         })?;
         let mut database = Self::on(file, disk)?;
         database.lock = Some(lock);
