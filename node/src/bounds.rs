@@ -15,6 +15,14 @@ pub const EVENTS_MAX: usize = 32_768;
 const _: () = assert!(EVENTS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
 /// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
 pub(crate) const EVENT_COUNT_INTERVAL_MS: u64 = 200;
+/// Upper bounds of the buckets of all latency histograms, in microseconds. Each is at most a third above the one
+/// before, which limits the error of a quantile. The thresholds of panels and alerts are among them.
+pub(crate) const LATENCY_BUCKETS_US: [u32; 44] = [
+    500, 600, 800, 1_000, 1_250, 1_500, 2_000, 2_500, 3_000, 4_000, 5_000, 6_000, 7_500, 10_000, 12_500, 15_000,
+    20_000, 25_000, 30_000, 40_000, 50_000, 60_000, 80_000, 100_000, 125_000, 150_000, 200_000, 250_000, 300_000,
+    400_000, 500_000, 600_000, 800_000, 1_000_000, 1_250_000, 1_500_000, 2_000_000, 2_500_000, 3_000_000, 4_000_000,
+    5_000_000, 6_000_000, 8_000_000, 10_000_000,
+];
 /// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
 /// is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;
@@ -340,3 +348,9 @@ pub const HTTP_CONNECTION_MS_MAX: u64 = 600_000;
 pub const HTTP_LAST_ANSWER_MS_MAX: u64 = 10_000;
 /// Buffer for the headers of a request, in bytes. Longer headers are refused.
 pub const HTTP_HEADERS_BYTES_MAX: usize = 16 * 1024;
+
+/// Returns [`LATENCY_BUCKETS_US`] together with further bounds, ascending and in seconds.
+pub(crate) fn latency_buckets(further_us: &[u32]) -> impl Iterator<Item = f64> {
+    let all_us: std::collections::BTreeSet<_> = LATENCY_BUCKETS_US.iter().chain(further_us).collect();
+    all_us.into_iter().map(|bound| f64::from(*bound) / 1e6)
+}

@@ -2,7 +2,7 @@
 
 use super::own::OwnValidator;
 use super::replay::Replay;
-use crate::bounds::EVENT_COUNT_INTERVAL_MS;
+use crate::bounds::{EVENT_COUNT_INTERVAL_MS, latency_buckets};
 use crate::mutex::lock;
 use crate::query::{fallback_name, path_name, reject_kind};
 use crate::view::{Outcome, View, ViewEvent};
@@ -19,12 +19,6 @@ use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::BlockDelta;
 use tokio::sync::broadcast::Receiver;
 
-/// Upper bounds of the latency buckets, in seconds. From 10 ms to 1 s, each is at most a third
-/// above the one before, which limits the error of a quantile.
-const LATENCY_SECONDS: [f64; 29] = [
-    0.001, 0.0025, 0.005, 0.0075, 0.01, 0.0125, 0.015, 0.02, 0.025, 0.03, 0.04, 0.05, 0.06, 0.08, 0.1, 0.125, 0.15,
-    0.2, 0.25, 0.3, 0.4, 0.5, 0.6, 0.8, 1.0, 1.5, 2.5, 5.0, 10.0,
-];
 /// Upper bounds of the block interval buckets on every network, in milliseconds.
 const INTERVAL_MS: [u64; 10] = [500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 45_000, 60_000, 120_000];
 /// Further bounds, in percent of the network's block time. Healthy blocks come just after 100.
@@ -121,7 +115,7 @@ impl Events {
             rejected: labelled("reason", &REJECTIONS),
             committed: Counter::default(),
             lost: Counter::default(),
-            finality: Histogram::new(LATENCY_SECONDS),
+            finality: Histogram::new(latency_buckets(&[])),
             block_interval: Histogram::new(interval_bounds(block_interval_ms)),
             last_block_ms,
             own,
@@ -254,12 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_keep_their_released_bounds_and_are_narrow_where_values_lie() {
-        let released = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-        assert!(released.iter().all(|bound| LATENCY_SECONDS.contains(bound)));
-        let mut usual = LATENCY_SECONDS.windows(2).filter(|pair| (0.01..1.0).contains(&pair[0]));
-        assert!(usual.all(|pair| (1.1..1.34).contains(&(pair[1] / pair[0]))));
-
+    fn interval_buckets_keep_their_released_bounds_and_are_narrow_where_values_lie() {
         let released = [0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 45.0, 60.0, 120.0];
         for (block_interval_ms, near) in
             [(200, [0.19, 0.2, 0.21]), (1_000, [0.95, 1.0, 1.05]), (30_000, [28.5, 30.0, 31.5])]

@@ -1,15 +1,13 @@
 //! Counts and times RPC calls. Labels are limited to known methods and four outcomes, so callers
 //! cannot create time series.
 
+use crate::bounds::latency_buckets;
 use crate::query::{RpcError, code};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::time::Duration;
-
-/// Upper bounds of the duration buckets, in seconds.
-const DURATION_SECONDS: [f64; 5] = [0.001, 0.01, 0.1, 1.0, 10.0];
 
 /// Name and value of a label.
 type Label = (&'static str, &'static str);
@@ -23,7 +21,7 @@ pub struct Calls {
 
 impl Default for Calls {
     fn default() -> Self {
-        let histogram: fn() -> Histogram = || Histogram::new(DURATION_SECONDS);
+        let histogram: fn() -> Histogram = || Histogram::new(latency_buckets(&[]));
         Self { finished: Family::default(), durations: Family::new_with_constructor(histogram) }
     }
 }

@@ -1,7 +1,8 @@
 //! Counts of the work that payments cause. Unlike times, they hardly depend on the machine.
 
+use crate::bounds::latency_buckets;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::sync::atomic::AtomicU64;
 
@@ -19,7 +20,8 @@ pub(crate) struct Work {
 
 impl Default for Work {
     fn default() -> Self {
-        let seconds = || Histogram::new(exponential_buckets(0.001, 2.0, 12));
+        let released_us: Vec<u32> = (0..12).map(|doublings| 1_000 << doublings).collect();
+        let seconds = || Histogram::new(latency_buckets(&released_us));
         Self {
             signature_checks: Counter::default(),
             signature_batches: Counter::default(),

@@ -162,6 +162,35 @@ async fn the_reference_describes_every_metric_as_it_is() {
     assert!(superfluous.is_empty(), "RPC.md describes what does not exist: {superfluous:#?}");
 }
 
+/// Regression test: writes of 30 ms showed as 62 ms, and those of 113 ms raised the alert for 250 ms.
+#[tokio::test]
+async fn latencies_keep_their_released_buckets_and_have_narrow_ones() {
+    let node = Node::new();
+    let mut registry = Registry::default();
+    let calls = Calls::registered(&mut registry);
+    let rpc = rpc::serve(node.options(), Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
+    call(&rpc, "getblockcount", json!([])).await.unwrap();
+    let text = get(serve_with(&node, registry).await, "/metrics").await.body;
+    let turns = "0.001 0.002 0.004 0.008 0.016 0.032 0.064 0.128 0.256 0.512 1.024 2.048";
+    let finality = "0.001 0.0025 0.005 0.0075 0.01 0.0125 0.015 0.02 0.025 0.03 0.04 0.05 0.06 0.08 0.1 0.125 0.15 0.2 \
+                    0.25 0.3 0.4 0.5 0.6 0.8 1.0 1.5 2.5 5.0 10.0";
+    let thresholds = ["0.05", "0.25", "1.0", "2.0", "5.0"];
+    for (name, released) in [
+        ("journal_sync", "0.0005 0.001 0.0025 0.005 0.01 0.025 0.1 0.5 2.0"),
+        ("rpc_call_duration", "0.001 0.01 0.1 1.0 10.0"),
+        ("driver_turn", turns),
+        ("driver_turn_cpu", turns),
+        ("transaction_finality", finality),
+    ] {
+        let buckets = text.lines().filter(|line| line.starts_with(&format!("timecoin_{name}_seconds_bucket")));
+        let mut labels: Vec<_> = buckets.filter_map(|line| line.split_once("le=\"")?.1.split('"').next()).collect();
+        assert_eq!(labels.pop(), Some("+Inf"), "{name}");
+        assert!(released.split(' ').chain(thresholds).all(|label| labels.contains(&label)), "{name}: {labels:?}");
+        let bounds = labels.iter().map(|label| label.parse::<f64>().unwrap());
+        assert!(bounds.is_sorted_by(|low, high| low < high && high / low < 1.34), "{name}: {labels:?}");
+    }
+}
+
 #[tokio::test]
 async fn what_happens_is_counted() {
     let mut node = Node::new();
