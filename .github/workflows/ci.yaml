@@ -32,15 +32,29 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup update stable && rustup default stable
+      - run: .ci/first-commands
+        # On Windows, the README's commands are for WSL.
+        if: runner.os != 'Windows'
       - run: cargo install --locked --path node --root installed
       - run: .ci/pay installed/bin
 
-  long:
+  list:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      checks: ${{ steps.list.outputs.checks }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "checks=$(.ci/long --list | jq --raw-input --null-input --compact-output '[inputs]')" >> "$GITHUB_OUTPUT"
+
+  long:
+    needs: list
     strategy:
       fail-fast: false
       matrix:
-        check: [advisories, platforms, bare, install, arm64, image, helm, fire-drill, panels, slow-link, far, gaps, cost, upgrade, seeds, endurance, interruptions, fuzzing, mutations]
+        check: ${{ fromJSON(needs.list.outputs.checks) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:

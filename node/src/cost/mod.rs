@@ -64,6 +64,7 @@ fn tick(nodes: &mut [Node<'_>], meter: &Meter) {
 
 /// Takes `payments` to their blocks and checkpoints. `begin` is called when the preparations are done.
 fn run(validators: usize, payments: usize, begin: impl FnOnce()) -> Meter {
+    crate::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
     let keys: Vec<SecretKey> = (0..validators).map(|number| key(1, number)).collect();
     let (genesis, payments) = load(&keys, payments);
     VIRTUAL_TIME.set(Some(Time(0).plus_ms(genesis.time_ms)));

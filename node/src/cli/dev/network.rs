@@ -167,6 +167,7 @@ mod tests {
     /// Regression test: the first payment waited up to 200 ms for validators that did not sign yet.
     #[tokio::test(flavor = "multi_thread")]
     async fn all_validators_of_a_ready_network_sign_d_18() {
+        crate::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
         let home = tempfile::tempdir().unwrap();
         let devnet = Devnet::found("dev", dev_phrase().unwrap(), 4, 1_000, 60);
         devnet.create(home.path()).unwrap();
