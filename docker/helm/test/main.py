@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 import control_plane
+import scraping
 from commands import attempt, get, run, until
 from kubelet import Kubelet, container_of, fetch
 
@@ -102,6 +103,19 @@ def each_pod_has_its_own_keys_and_serves_metrics() -> None:
     budget = "poddisruptionbudget/timecoin-validators"
     run("kubectl", "wait", "--for=jsonpath={.status.disruptionsAllowed}=1", budget)
     assert get(budget)["status"]["expectedPods"] == len(VALIDATORS)
+
+
+def a_pod_that_hangs_raises_node_down(work: Path) -> None:
+    with ExitStack() as stack:
+        ask = scraping.start(work, stack)
+        until("five targets", lambda: ask('count(up{job="timed"} == 1) == 5'))
+        pod = get("pod", f"{FOLLOWER}-0")
+        run("docker", "pause", container_of(pod))
+        stack.callback(run, "docker", "unpause", container_of(pod))
+        alert = f'alertname="NodeDown", alertstate="firing", instance="{pod["status"]["podIP"]}:24102"'
+        until("NodeDown", lambda: ask(f"ALERTS{{{alert}}}"))
+        assert not ask('ALERTS{alertname="NotWatched", alertstate="firing"}')
+    await_payment(FOLLOWER)
 
 
 def status_under(host: str, address: str, port: int) -> int:
@@ -196,6 +210,8 @@ def check(work: Path, stack: ExitStack) -> None:
     each_pod_has_its_own_keys_and_serves_metrics()
     passed("four validators and a follower are ready, and know a payment")
     rpc_and_explorer_answer_under_the_names_of_the_service()
+    a_pod_that_hangs_raises_node_down(work)
+    passed("Prometheus finds the pods, and misses one")
     wrong_values_are_refused()
     page.follow("Upgrade or change settings")
     all_start_again_on_their_volumes(kubelet)

@@ -59,6 +59,8 @@ spec:
   template:
     metadata:
       labels: {{- $labels | nindent 8 }}
+        # Scrape jobs for these annotations copy a pod's labels, and the alerts look for this one.
+        job: timed
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "24102"
