@@ -1,10 +1,10 @@
 # A development network in containers, created at the first start. Its money is worthless.
 #
-#   docker/compose cluster up -d
-#   docker/compose cluster --profile monitoring up -d    dashboards at http://127.0.0.1:3000
+#   docker compose up -d --wait                                    in the repository's root
+#   docker compose --profile monitoring --profile traffic up -d    dashboards at http://127.0.0.1:3000
 #
 # `timed init --compose --validators 7 > docker/seven.yaml` writes this file for another size; run
-# it with `docker/compose seven up -d`. README.md lists the variables.
+# it with `docker compose -p timecoin-seven -f docker/seven.yaml up -d`. README.md lists the variables.
 
 x-program: &program
   image: ${TIMECOIN_IMAGE:-timecoin}
@@ -21,7 +21,7 @@ x-program: &program
     - cluster-keys:/keys
     - cluster-data:/data
 
-# The faucet uses this endpoint. Its port is not published.
+# The faucet and the traffic use this endpoint. Its port is not published.
 x-public: &public
   TIMED_RPC__PUBLIC_LISTEN: ${TIMED_RPC__PUBLIC_LISTEN-0.0.0.0:24104}
 
@@ -101,14 +101,26 @@ services:
     healthcheck: {test: [CMD, timed, healthcheck, --url, "http://127.0.0.1:24180/"]}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_FAUCET_PORT:-24180}:24180"]
 
+  # About two payments a second, so that the dashboards show something.
+  traffic:
+    <<: *program
+    profiles: [traffic]
+    pull_policy: ${TIMECOIN_PULL:-never}
+    restart: unless-stopped
+    depends_on:
+      node-1: {condition: service_healthy}
+    command: traffic --mnemonic-file /keys/cluster/mnemonic.txt --rpc http://node-1:24104
+    volumes: ["cluster-keys:/keys:ro"]
+    healthcheck: {disable: true}
+
   prometheus:
     extends: {file: monitoring/services.yaml, service: prometheus}
     # The nodes whose absence raises an alert.
     volumes:
-      - ./monitoring/node.yml:/etc/prometheus/nodes/node-1.yml:ro
-      - ./monitoring/node.yml:/etc/prometheus/nodes/node-2.yml:ro
-      - ./monitoring/node.yml:/etc/prometheus/nodes/node-3.yml:ro
-      - ./monitoring/node.yml:/etc/prometheus/nodes/node-4.yml:ro
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-1.yml:ro,z
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-2.yml:ro,z
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-3.yml:ro,z
+      - ./monitoring/node.yml:/etc/prometheus/nodes/node-4.yml:ro,z
   alertmanager:
     extends: {file: monitoring/services.yaml, service: alertmanager}
     volumes: ["alertmanager:/alertmanager"]

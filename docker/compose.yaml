@@ -1,9 +1,4 @@
-# One node that joins a network and follows it. README.md explains how to make it a validator.
-#
-#   echo "TIMED_NETWORK__BOOTSTRAP=/dns4/seed.example.org/tcp/24100/p2p/12D3Koo…" >> docker/.env
-#   docker/compose node up -d
-#
-# Variables are taken from the shell, or from the file .env in this directory.
+# The services of the single node. Run them through node.yaml, which gives them a project of their own.
 
 services:
   my-node:
@@ -54,7 +49,7 @@ services:
     extends: {file: monitoring/services.yaml, service: prometheus}
     # The nodes whose absence raises an alert.
     volumes:
-      - ./monitoring/node.yml:/etc/prometheus/nodes/my-node.yml:ro
+      - ./monitoring/node.yml:/etc/prometheus/nodes/my-node.yml:ro,z
   alertmanager:
     extends: {file: monitoring/services.yaml, service: alertmanager}
     volumes: ["alertmanager:/alertmanager"]
@@ -64,7 +59,7 @@ services:
 # The genesis file is public. Mounted as a volume, a missing file would become a directory.
 secrets:
   genesis:
-    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file, unless you set TIMED_NETWORK__BOOTSTRAP and use docker/compose}
+    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file. To fetch that, remove this variable, set TIMED_NETWORK__BOOTSTRAP, and use docker/node.yaml. The cluster starts from the repository's root}
 
 volumes:
   keys:

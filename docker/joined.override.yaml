@@ -1,5 +1,5 @@
-# Adds the single node to an existing Docker network, such as that of a cluster. `docker/compose node`
-# uses this file if TIMECOIN_NETWORK is set.
+# Adds the single node to an existing Docker network, such as that of a cluster. This file is used if
+# TIMECOIN_NETWORK is set.
 
 services:
   my-node:

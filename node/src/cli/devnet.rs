@@ -33,6 +33,8 @@ pub const EPOCH_BLOCKS: u64 = 60;
 pub const ACCOUNT_FUNDED: u32 = 0;
 /// Account of the addresses that rewards are paid to.
 const ACCOUNT_PAYOUT: u32 = 1;
+/// Account of `timed traffic`.
+pub(super) const ACCOUNT_TRAFFIC: u32 = 2;
 
 /// Returns the recovery phrase of development networks. It is public: never use it for real money.
 ///

@@ -4,18 +4,28 @@ use std::path::Path;
 use std::process::Command;
 use timecoin_harness::output;
 
+/// Returns a command in the repository's root, whose new files other users cannot read.
+fn strictly(program: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", "umask 027; exec \"$0\" \"$@\"", program])
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    shell
+}
+
 /// Packs the programs in `programs` into an image, with the builder that needs no plugin.
 pub fn build(programs: &Path, tag: &str) {
     let context = tempfile::tempdir().unwrap();
-    run(Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker/rootfs")).arg(programs).arg(context.path()));
+    run(strictly("docker/rootfs").arg(programs).arg(context.path()));
     run(Command::new("docker").env("DOCKER_BUILDKIT", "0").args(["build", "--tag", tag]).arg(context.path()));
 }
 
-/// Returns a directory with a copy of the repository's `docker/`, without its user's variables.
+/// Returns a directory with a copy of the Compose files, as an ordinary user has cloned them.
 pub fn copy_files() -> tempfile::TempDir {
     let home = tempfile::tempdir().unwrap();
-    run(Command::new("cp").arg("-r").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker")).arg(home.path()));
+    run(strictly("cp").args(["-r", ".env", "docker"]).arg(home.path()));
     std::fs::write(home.path().join("docker/.env"), "").unwrap();
+    run(Command::new("chown").args(["-R", "1000:1000"]).arg(home.path()));
     home
 }
 

@@ -6,6 +6,8 @@
 mod cluster;
 mod engine;
 mod fire_drill;
+mod first_hour;
+mod reader;
 mod readme;
 mod stand_ins;
 mod terminal;

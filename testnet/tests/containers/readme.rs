@@ -1,16 +1,9 @@
 //! Runs the commands of `docker/README.md` in order, at a terminal.
-//!
-//! The word `timecoin` and the address 127.0.0.1 are replaced by unique ones, so that the test leaves
-//! this machine's own containers alone. The image exists beforehand; `.ci/long image` builds it from
-//! source.
 
-use crate::containers::engine::{build, copy_files, edit, run, unique_name_and_address};
-use crate::containers::stand_ins::StandIns;
-use crate::containers::terminal::{at_terminal, attend};
-use crate::support::timed;
+use crate::containers::engine::run;
+use crate::containers::reader::{REMOVE_SINGLE, Reader, blocks};
 use std::path::Path;
 use std::process::Command;
-use timecoin_harness::output;
 
 const PAGE: &str = include_str!("../../../docker/README.md");
 
@@ -26,84 +19,32 @@ const EXPECTED: [(&str, &str); 8] = [
     ("timecoin dev", "final in"),
 ];
 
-/// The command of the page's table that needs a registry's image.
-const NEEDS_IMAGE: &str = "build";
-/// Removes the node that runs without Compose.
-const REMOVE_SINGLE: &str =
-    "docker rm --force --volumes timecoin-single; docker volume rm timecoin-single timecoin-single-keys";
-/// Removes the development network that runs in the background.
-const REMOVE_DEV: &str = "docker rm --force --volumes timecoin-dev";
+/// The command of the page that needs a registry's image.
+const NEEDS_IMAGE: &str = "docker compose build\n";
 
-/// A copy of the repository's `docker/`. Its containers and images are removed when it is dropped.
-struct Reader {
-    home: tempfile::TempDir,
-    name: String,
-    address: String,
-    _monitoring: StandIns,
-}
-
-impl Reader {
-    fn new() -> Self {
-        let (name, address) = unique_name_and_address();
-        let home = copy_files();
-        let programs = timed().parent().unwrap();
-        build(programs, &name);
-        let monitoring = StandIns::import(home.path(), &name);
-        edit(&home.path().join("docker/compose"), "timecoin", &name);
-        std::fs::create_dir(home.path().join("target")).unwrap();
-        std::os::unix::fs::symlink(programs, home.path().join("target/release")).unwrap();
-        Self { home, name, address, _monitoring: monitoring }
+/// Returns a block's script, with the waits of a reader, and with the cluster as the operators'
+/// network.
+fn prepare(block: &str) -> String {
+    if let Some(status) = block.lines().find(|line| line.ends_with("validator status")) {
+        // The answer names an epoch once a block holds the bond.
+        let status = status.replace("exec", "exec -T");
+        return format!("{block}until {status} | grep 'epoch [0-9]'; do sleep 0.2; done");
     }
-
-    fn command(&self, script: &str) -> Command {
-        let old_project = format!("{}-old", self.name);
-        let script = script.replace("timecoin", &self.name).replace("127.0.0.1", &self.address);
-        let mut command = at_terminal(&script);
-        let path = format!("{}:{}", timed().parent().unwrap().display(), std::env::var("PATH").unwrap());
-        command.current_dir(&self.home).env("PATH", path).env("TIMECOIN_OLD_PROJECT", old_project);
-        command.env("TIMECOIN_ADDRESS", &self.address).env("TIMECOIN_PEER_ADDRESS", &self.address);
-        command.env("TIMECOIN_IMAGE", &self.name);
-        command
+    if !block.contains("$MULTIADDR") {
+        return block.replace(NEEDS_IMAGE, "");
     }
-
-    fn run(&self, script: &str) -> String {
-        attend(&mut self.command(script))
+    let ask = "docker/compose cluster exec -T node-1 time-cli";
+    let published = format!(
+        "HASH=$({ask} getblockhash 0); MULTIADDR=/dns4/node-1/tcp/24100/p2p/$({ask} masternodestatus | grep -o '12D3[[:alnum:]]*')"
+    );
+    if block.starts_with("docker run") {
+        let block = block.replace("docker run", "docker run --network timecoin-cluster_default");
+        return format!("{published}\n{}\n{REMOVE_SINGLE}", upgrades_of_single(&block));
     }
-
-    /// Returns a block's script, with the waits of a reader, and with the cluster as the operators'
-    /// network.
-    fn prepare(&self, block: &str) -> String {
-        if let Some(status) = block.lines().find(|line| line.ends_with("validator status")) {
-            // The answer names an epoch once a block holds the bond.
-            let status = status.replace("exec", "exec -T");
-            return format!("{block}until {status} | grep 'epoch [0-9]'; do sleep 0.2; done");
-        }
-        if !block.contains("$MULTIADDR") {
-            return block.to_owned();
-        }
-        let ask = "docker/compose cluster exec -T node-1 time-cli";
-        let published = format!(
-            "HASH=$({ask} getblockhash 0); MULTIADDR=/dns4/node-1/tcp/24100/p2p/$({ask} masternodestatus | grep -o '12D3[[:alnum:]]*')"
-        );
-        if block.starts_with("docker run") {
-            let block = block.replace("docker run", "docker run --network timecoin-cluster_default");
-            return format!("{published}\n{}\n{REMOVE_SINGLE}", upgrades_of_single(&block));
-        }
-        format!(
-            "{published}\nexport TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\
+    format!(
+        "{published}\nexport TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\
              docker/compose node logs | grep 'has the pinned hash'\ndocker/compose node down --volumes; rm docker/.env"
-        )
-    }
-}
-
-impl Drop for Reader {
-    fn drop(&mut self) {
-        output(&mut self.command(REMOVE_SINGLE));
-        output(&mut self.command(REMOVE_DEV));
-        let remove = "for file in node seven cluster; do docker/compose $file down --volumes --timeout 1 || true; done
-                      docker image rm timecoin timecoin:packed";
-        output(&mut self.command(remove));
-    }
+    )
 }
 
 /// Returns a script that recreates the container of `run_line` twice, and compares its wallet and validator key. The
@@ -131,13 +72,9 @@ fn upgrades_of_single(run_line: &str) -> String {
     )
 }
 
-fn blocks() -> impl Iterator<Item = &'static str> {
-    PAGE.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0)
-}
-
 /// Returns the arguments in the table of the cluster's tasks.
 fn tasks() -> impl Iterator<Item = &'static str> {
-    let (_, table) = PAGE.split_once("| Task | `docker/compose cluster …` |").unwrap();
+    let (_, table) = PAGE.split_once("| Task | `docker compose …` |").unwrap();
     table.split_once("\n\n").unwrap().0.split('`').skip(1).step_by(2)
 }
 
@@ -145,28 +82,30 @@ fn tasks() -> impl Iterator<Item = &'static str> {
 #[ignore = "takes minutes, and needs a container engine; .ci/run runs it"]
 fn every_command_of_the_docker_page_works() {
     let reader = Reader::new();
-    for block in blocks() {
-        let shown = reader.run(&reader.prepare(block));
+    for block in blocks(PAGE) {
+        let shown = reader.run(&prepare(block));
         for (_, expected) in EXPECTED.iter().filter(|(command, _)| block.contains(command)) {
             assert!(shown.contains(expected), "{block}\nshows: {shown}\nand not: {expected}");
         }
     }
-    assert!(EXPECTED.iter().all(|(command, _)| blocks().any(|block| block.contains(command))));
+    assert!(EXPECTED.iter().all(|(command, _)| blocks(PAGE).any(|block| block.contains(command))));
 
     let refused = reader.run("! docker/compose node up -d && docker/compose node run --rm my-node db verify");
     assert!(refused.contains("start its cluster"), "{refused}");
     // The node was in an earlier network of the same name.
     reader.run("docker/compose cluster up -d; docker/compose node up -d; docker/compose node stop");
     reader.run("docker/compose cluster down; docker/compose cluster up -d; docker/compose node up -d --wait");
+    let again = PAGE.split('`').find(|command| command.contains("--force-recreate")).unwrap();
+    reader.run(&format!("docker/compose node stop; docker compose down; docker compose up -d; {again}"));
     let targets = "promtool query instant http://127.0.0.1:9090 'up == 1'";
     reader.run(&format!(
         "docker/compose node --profile monitoring up -d; until {targets} | grep my-node; do sleep 1; done"
     ));
     reader.run("docker/compose node down; ! docker/compose cluster renew --help");
 
-    for task in tasks().filter(|task| *task != NEEDS_IMAGE) {
+    for task in tasks() {
         // Without `-f` the log ends.
-        reader.run(&format!("docker/compose cluster {}", task.replace("logs -f", "logs")));
+        reader.run(&format!("docker compose {}", task.replace("logs -f", "logs")));
     }
     assert_eq!(reader.run("docker volume ls --quiet --filter name=timecoin-cluster"), "");
 }
@@ -176,7 +115,7 @@ fn every_command_of_the_docker_page_works() {
 #[ignore = "needs a container engine; .ci/run runs it"]
 fn the_payment_command_that_dev_prints_works_in_its_container() {
     let reader = Reader::new();
-    let run_line = blocks().find(|block| block.contains("timecoin dev")).unwrap();
+    let run_line = blocks(PAGE).find(|block| block.contains("timecoin dev")).unwrap();
     reader.run(&run_line.replace("--rm -it", "--detach --name timecoin-dev"));
     reader.run("until docker logs timecoin-dev | grep -q 'final in'; do sleep 0.2; done");
     let paid = reader.run("docker exec timecoin-dev $(docker logs timecoin-dev | grep 'time-cli .* send ')");

@@ -50,6 +50,21 @@ fn every_critical_alert_has_its_times_and_is_in_the_fire_drill() {
     }
 }
 
+/// Regression test: a remedy of DiskFault stood under ClockWrong.
+#[test]
+fn each_label_is_explained_under_an_alert_that_has_it() {
+    let mut labels = 0;
+    for section in read("ALERTS.md").split("\n### ").skip(1) {
+        let name = section.lines().next().unwrap();
+        let rules: String = alerts().into_iter().filter(|(alert, _)| alert == name).map(|(_, text)| text).collect();
+        for label in section.split('`').filter(|code| code.starts_with("damaged=") || code.starts_with("cause=")) {
+            assert!(rules.contains(&label.replace('=', ": ").replace('"', "")), "{name} has no label {label}");
+            labels += 1;
+        }
+    }
+    assert!(labels > 0);
+}
+
 /// Regression test: a healthy network hid the halt of another one.
 #[test]
 fn every_alert_about_nodes_is_per_network() {

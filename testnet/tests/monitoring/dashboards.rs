@@ -222,9 +222,15 @@ impl Panel {
     }
 
     fn defaults(&self) -> Value {
+        let color = match self.type_name() {
+            "stat" => json!({ "mode": "thresholds" }),
+            // With thresholds, a timeline names its states "< 1" and "1+", whatever its words.
+            "state-timeline" => json!({ "mode": "fixed", "fixedColor": GRAY }),
+            _ => json!({ "mode": "palette-classic" }),
+        };
         let mut defaults = json!({
             "unit": self.unit.as_deref().unwrap_or("short"),
-            "color": { "mode": if self.steps.is_some() { "thresholds" } else { "palette-classic" } },
+            "color": color,
             "thresholds": { "mode": "absolute", "steps": self.thresholds() },
             "custom": self.style(),
         });
@@ -243,7 +249,7 @@ impl Panel {
     fn mappings(&self) -> Vec<Value> {
         let mut mappings = Vec::new();
         if !self.words.is_empty() {
-            let words = self.words.iter().map(|(value, text)| (value.clone(), json!({ "text": text })));
+            let words = self.words.iter().map(|(value, text)| (value.clone(), self.word(value.parse().unwrap(), text)));
             mappings.push(json!({ "type": "value", "options": words.collect::<Value>() }));
         }
         // Otherwise a missing value has the color of the first threshold, which may be green.
@@ -253,6 +259,14 @@ impl Panel {
             mappings.push(json!({ "type": "special", "options": { "match": "null+nan", "result": result } }));
         }
         mappings
+    }
+
+    /// Returns the mapping of a value, with the color of its threshold.
+    fn word(&self, value: f64, text: &str) -> Value {
+        match self.steps.iter().flatten().rfind(|(_, from)| *from <= value) {
+            Some((color, _)) if self.kind == Kind::StateTimeline => json!({ "text": text, "color": color }),
+            _ => json!({ "text": text }),
+        }
     }
 
     /// Returns the thresholds. The first applies to all values below the second.
@@ -354,6 +368,16 @@ fn every_query_is_limited_to_the_selected_network_or_node_and_has_no_short_fixed
             assert!(!has_own_rate, "{}: write RATE(selector), which works at any scrape interval", panel.title);
         }
     }
+}
+
+#[test]
+fn the_timeline_of_checks_takes_names_and_colors_from_its_words() {
+    let model = read("my-node").model();
+    let panel = model["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == "Checks").unwrap();
+    let defaults = &panel["fieldConfig"]["defaults"];
+    assert_ne!(defaults["color"]["mode"], "thresholds");
+    let words = json!({ "0": { "text": "failed", "color": "red" }, "1": { "text": "passed", "color": "green" } });
+    assert_eq!(defaults["mappings"][0]["options"], words);
 }
 
 #[test]

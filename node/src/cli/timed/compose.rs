@@ -36,7 +36,7 @@ pub fn file(validators: Option<u8>, block_time_ms: Option<u64>, epoch_blocks: Op
 
 /// Returns the mounts that name the validators to Prometheus.
 fn watched(validators: u8) -> String {
-    let mount = |number| format!("      - ./monitoring/node.yml:/etc/prometheus/nodes/node-{number}.yml:ro\n");
+    let mount = |number| format!("      - ./monitoring/node.yml:/etc/prometheus/nodes/node-{number}.yml:ro,z\n");
     (1..=validators).map(mount).collect::<Vec<String>>().concat()
 }
 

@@ -19,6 +19,7 @@ mod relaunch;
 mod role;
 mod run;
 mod snapshot;
+mod traffic;
 mod validator;
 
 use super::completions::Completions;
@@ -78,6 +79,9 @@ enum Command {
     Validator(validator::ValidatorCommand),
     /// Serve a web page that gives out test money.
     Faucet(FaucetArgs),
+    /// Make about two payments a second in a development network, for the Compose cluster's dashboards.
+    #[command(hide = true)]
+    Traffic(traffic::TrafficArgs),
     /// Show or create the keys of a node.
     Keys(keys::KeysArgs),
     /// Show, export, import or create the vote history of a validator.
@@ -113,7 +117,7 @@ pub fn main() -> ExitCode {
     let workload = match line.command {
         None | Some(Command::Run(_) | Command::Dev(_)) => Workload::Server(crate::node::threads_at_start()),
         Some(Command::Faucet(_)) => Workload::Server(0),
-        Some(Command::Init(_) | Command::Validator(_)) => Workload::Asking,
+        Some(Command::Init(_) | Command::Validator(_) | Command::Traffic(_)) => Workload::Asking,
         Some(_) => Workload::Short,
     };
     super::run_to_exit(output, workload, dispatch(line, output))
@@ -124,6 +128,7 @@ async fn dispatch(line: Timed, output: Output) -> Result<Exit, Failure> {
         Command::Dev(args) => Ok(console::finish(output, args.run(output).await)),
         Command::Init(args) => args.run(output).await,
         Command::Faucet(args) => args.run(output.json).await,
+        Command::Traffic(args) => args.run(output).await,
         Command::Genesis(command) => command.run(output),
         Command::Relaunch(command) => command.run(output),
         Command::Run(args) => Ok(console::finish(output, run::run(&args, output).await)),

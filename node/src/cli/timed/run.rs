@@ -142,6 +142,11 @@ async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<
     if is_json(&config.genesis) {
         return Err(Misuse::Other("node.genesis names a JSON file, but --fetch-genesis writes TOML").into());
     }
+    if config.bootstrap.is_empty() {
+        return Err(Failure::input(
+            "there is no genesis file, and no peer to fetch it from; name one with --bootstrap or TIMED_NETWORK__BOOTSTRAP".to_owned(),
+        ));
+    }
     let fetched = join::fetch(&config.bootstrap, pin).await?;
     fetched.failures.iter().for_each(|failure| tracing::warn!("{failure}"));
     let genesis = &fetched.description.file.genesis;

@@ -1,0 +1,7 @@
+# Lets the single node fetch its genesis file if it has none. node.env sets the variables, or else `docker/compose node`.
+
+services:
+  my-node:
+    command: run --fetch-genesis ${HASH_FLAG}
+    environment:
+      TIMED_NODE__GENESIS: ${GENESIS_DIRECTORY}/genesis.toml

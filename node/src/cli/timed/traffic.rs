@@ -1,0 +1,96 @@
+//! `timed traffic`: a light stream of payments, so that the dashboards of the Compose cluster show something.
+//!
+//! It is a command of `timed` because the image has no shell. The stream has an account of its own, which pays itself.
+//! With the funded addresses, it would compete with their user for coins, and bury that user's history.
+
+use crate::cli::devnet::{ACCOUNT_TRAFFIC, funded_keys};
+use crate::cli::failure::{Failure, Misuse};
+use crate::cli::output::Output;
+use crate::exit::Exit;
+use crate::platform::StopSignals;
+use clap::Args;
+use serde_json::json;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::time::Duration;
+use timecoin_client::wallet::{Phrase, read_private_text};
+use timecoin_client::{Chain, Client, Order, Trust, Wallet};
+use timecoin_protocol::address::{NetworkKind, Owner};
+use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
+
+/// Pause between two payments.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Amount of each payment.
+const AMOUNT: Amount = Amount(UNITS_PER_TIME);
+/// Amount that the account takes from a funded address whenever fees have used up half of it.
+const REFILL: Amount = Amount(10 * UNITS_PER_TIME);
+
+/// Arguments of `traffic`.
+#[derive(Clone, Debug, Args)]
+pub(super) struct TrafficArgs {
+    /// The development network's mnemonic.txt.
+    #[arg(long, value_name = "FILE")]
+    mnemonic_file: PathBuf,
+    /// URL of the JSON-RPC of a node.
+    #[arg(long, value_name = "URL")]
+    rpc: String,
+}
+
+impl TrafficArgs {
+    /// Pays until Ctrl-C.
+    pub(super) async fn run(self, output: Output) -> Result<Exit, Failure> {
+        let mut stop = StopSignals::for_server().map_err(Failure::Runtime)?;
+        tokio::select! {
+            () = stop.requested() => Ok(Exit::Ok),
+            Err(failure) = Box::pin(self.stream(output)) => Err(failure),
+        }
+    }
+
+    async fn stream(&self, output: Output) -> Result<Infallible, Failure> {
+        let phrase = Phrase::parse(&read_private_text(&self.mnemonic_file)?)?;
+        let chain = Chain::connect(Client::new(&self.rpc, None)?, Trust::default()).await?;
+        if chain.network().kind != NetworkKind::Devnet {
+            return Err(Misuse::Other("the node is not on a development network").into());
+        }
+        let wallet = Wallet::new(chain, phrase.keys(NetworkKind::Devnet, ACCOUNT_TRAFFIC, 0..1), None)?;
+        let address = wallet.chain().address(&wallet.home());
+        let mut has_worked = None;
+        loop {
+            let paid = pay(&wallet, &phrase).await;
+            // Only changes are told, so that an outage does not fill the log.
+            if has_worked.replace(paid.is_ok()) != Some(paid.is_ok()) {
+                match paid {
+                    Ok(()) => output.result(&json!({"paying": address}), || format!("{address} is paying itself")),
+                    Err(failure) => output.warn(&format!("payments fail, and are tried again: {failure}")),
+                }
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+async fn pay(wallet: &Wallet, phrase: &Phrase) -> Result<(), Failure> {
+    let balance = wallet.balance().await?;
+    if balance.total().saturating_add(balance.pending) < REFILL.units() / 2 {
+        send(&sponsor(wallet.chain().client(), phrase).await?, wallet.home(), REFILL).await?;
+    }
+    send(wallet, wallet.home(), AMOUNT).await
+}
+
+/// Returns the wallet of the last funded address that has money. Users begin with the first.
+async fn sponsor(client: &Client, phrase: &Phrase) -> Result<Wallet, Failure> {
+    for key in funded_keys(phrase).into_iter().rev() {
+        let wallet = Wallet::new(Chain::connect(client.clone(), Trust::default()).await?, vec![key], None)?;
+        if wallet.balance().await?.spendable > REFILL.units() {
+            return Ok(wallet);
+        }
+    }
+    Err(Failure::input(format!("no funded address of the recovery phrase has more than {REFILL}")))
+}
+
+async fn send(wallet: &Wallet, to: Owner, amount: Amount) -> Result<(), Failure> {
+    let mut order = Order::new(to, amount).with_memo("traffic");
+    order.again = true;
+    Box::pin(wallet.pay(&order)).await?;
+    Ok(())
+}
