@@ -111,7 +111,7 @@ fn parts(text: &str) -> Vec<&str> {
 }
 
 /// Returns whether a host is a name. The last label of a name starts with a letter.
-pub(crate) fn is_name(host: &str) -> bool {
+fn is_name(host: &str) -> bool {
     let last = host.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     last.starts_with(|first: char| first.is_ascii_alphabetic()) && host.bytes().all(is_allowed)

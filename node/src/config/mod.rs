@@ -20,8 +20,8 @@ mod settings;
 mod toml_advice;
 mod values;
 
+pub(crate) use addresses::bootstrap_list;
 pub use addresses::peer_address;
-pub(crate) use addresses::{bootstrap_list, is_name};
 pub(crate) use description::{Description, faucet_url};
 pub use error::{ConfigError, Fault, Origin, Problem};
 pub(crate) use genesis::is_json;

@@ -148,17 +148,19 @@ impl Resolver {
     }
 
     async fn ask_dns(&self, name: &str, address: &Multiaddr) -> Result<Vec<Multiaddr>, String> {
+        let no_records = match is_list(address) {
+            true => "it has no matching _dnsaddr TXT record; check the name and the peer id",
+            false => "the name is unknown, or has no address of this IP version; check its spelling",
+        };
         let reason = match timeout(LOOKUP_TIMEOUT, self.query(name, address)).await {
             Ok(Ok(found)) if !found.is_empty() => return Ok(found),
+            Ok(Ok(_)) => no_records.to_owned(),
+            Ok(Err(error)) if error.is_no_records_found() => no_records.to_owned(),
             _ if !self.has_servers => "the system names no DNS server; check /etc/resolv.conf".to_owned(),
             Err(_) | Ok(Err(NetError::Timeout)) => {
                 "no server answers for this name; if other names fail too, check /etc/resolv.conf".to_owned()
             }
-            Ok(Err(error)) if !error.is_no_records_found() => root_cause(&error),
-            _ if is_list(address) => {
-                "it has no matching _dnsaddr TXT record; check the name and the peer id".to_owned()
-            }
-            _ => "the name is unknown, or has no address of this IP version; check its spelling".to_owned(),
+            Ok(Err(error)) => root_cause(&error),
         };
         // The owner of a list chooses the names in it.
         Err(format!("the DNS lookup of {} failed: {}", name.escape_debug(), reason.replace(char::is_control, " ")))

@@ -13,6 +13,8 @@ use std::sync::Mutex;
 
 /// Maximum number of threads, since peers choose names too. It is enough for a whole list.
 const THREADS_MAX: usize = super::LOOKUPS_MAX;
+/// Number of threads that must stay available to the rest of the node, if the system limits them.
+const THREADS_SPARED: usize = 8;
 
 type Answer = Shared<oneshot::Receiver<Vec<IpAddr>>>;
 
@@ -23,6 +25,7 @@ static RUNNING: Mutex<BTreeMap<String, Answer>> = Mutex::new(BTreeMap::new());
 pub(super) fn look_up(name: &str) -> Option<Answer> {
     let mut running = lock(&RUNNING);
     if !running.contains_key(name) && running.len() < THREADS_MAX && can_exist(name) {
+        timecoin_client::cli::threads::check(1 + THREADS_SPARED).ok()?;
         let (sender, answer) = oneshot::channel();
         let asked = name.to_owned();
         let ask = move || {
@@ -36,9 +39,10 @@ pub(super) fn look_up(name: &str) -> Option<Answer> {
     running.get(name).cloned()
 }
 
-/// Keeps arbitrary text from the C library, which would also read `0x7f.1` as an address, and send the reserved
-/// domains of RFC 6761 and RFC 7686 to a server.
+/// Keeps arbitrary text from the C library, which would also send the reserved domains of
+/// RFC 6761 and RFC 7686 to a server.
 fn can_exist(name: &str) -> bool {
     let top = name.trim_end_matches('.').rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
-    crate::config::is_name(name) && !matches!(top.as_str(), "invalid" | "onion")
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+        && !matches!(top.as_str(), "invalid" | "onion")
 }
