@@ -52,6 +52,11 @@ impl Process {
         assert!(command("sh").args(["-c", &format!("kill {signal} {}", self.id())]).status().unwrap().success());
     }
 
+    /// Returns whether the process has exited.
+    pub fn has_ended(&mut self) -> bool {
+        self.child.try_wait().unwrap().is_some()
+    }
+
     /// Waits for the process to exit.
     pub fn wait(&mut self) -> ExitStatus {
         let what = &self.what;

@@ -54,6 +54,10 @@ pub(super) async fn watch(written: WrittenPath, view: Arc<View>, failure: Failur
             if matches!(written, WrittenPath::History(_)) {
                 view.disks.history_free_bytes.store(free_bytes.map(Arc::new));
             }
+            if view.chain.files().is_some_and(|files| files.is_lost()) {
+                // The node stops by itself. Hurrying it would destroy what it has not saved yet (D-32).
+                return look(&written, free_bytes).or(Ok(DiskSpace::Low));
+            }
         }
         look(&written, free_bytes)
     };

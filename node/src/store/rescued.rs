@@ -14,6 +14,7 @@ use super::watched_files::{Content, Held};
 use super::{ChainReader, Heights, JournalFile, SEGMENT_FOLDER, StoreError, StoreFile, maintenance, suspect_ledger};
 use crate::platform::link_target;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
@@ -30,8 +31,9 @@ const QUIET_PAUSES: usize = 4;
 const PAUSES_MAX: usize = 1_200;
 /// Number of blocks that share a write, which bounds the memory.
 const COPIED_BLOCKS_MAX: usize = 64;
-const HISTORY_UNSAVED: &str = "Do not stop the node, which has the only copy: let it write to that directory. It then \
-                               saves the history, and stops";
+const SAVING: &str = "The node saves what it can, and stops once its files no longer change. If it is killed first, \
+                      blocks may be lost";
+const UNSAVED: &str = "Do not stop the node, which has the only copy: let it write there. It then saves, and stops";
 const HISTORY_LOST: &str = "It is lost: before any start, remove the file in its place, which is stale, and follow \
                             \"Signing is disabled\" in RECOVERY.md";
 
@@ -41,13 +43,14 @@ pub(super) fn copy_of(database: &Path) -> PathBuf {
 }
 
 /// Saves the vote history and then the data, and returns the outcome for the operator. Unless it `is_hurried`, it waits
-/// for the end of the accident, and for as long as the history exists only in memory: after an exit, a restored copy
-/// could pass for the real one.
+/// for the end of the accident, and for as long as it may not write: an exit would destroy the only copies, and a
+/// restored history could then pass for the real one.
 pub(super) fn save_all(
     chain: &ChainReader,
     dir: &Path,
     journal: &mut JournalFile,
     files: &mut BTreeMap<PathBuf, Held>,
+    mishap: &str,
     tell: impl Fn(&str),
     is_hurried: impl Fn() -> bool,
 ) -> String {
@@ -55,18 +58,19 @@ pub(super) fn save_all(
     let outdate_copies = |journal: &JournalFile| dir.exists().then(|| journal.outdate_copies());
     journal.history.iter_mut().for_each(OpenHistory::set_aside);
     outdate_copies(journal);
-    tell(
-        "The node saves what it can, and stops once its files no longer change. If it is killed first, blocks may be lost",
-    );
+    tell(&format!("{mishap}. {SAVING}"));
     loop {
-        let (of_history, of_data) = until_quiet(dir, &is_hurried, || (journal.secure(), save(chain, dir, files)));
+        let attempt = || (journal.secure(), mark_pending(dir), save(chain, dir, files));
+        let (of_history, marked, of_data) = until_quiet(dir, &is_hurried, attempt);
         outdate_copies(journal);
         journal.history.iter().for_each(OpenHistory::leave_copy);
-        match of_history {
-            Ok(None) => return of_data,
-            Ok(Some(warning)) => return format!("{of_data}. Note that {warning}"),
-            Err(error) if is_hurried() => return format!("{of_data}. The node {error}. {HISTORY_LOST}"),
-            Err(error) => tell(&format!("The node {error}. {HISTORY_UNSAVED}")),
+        // The data may never fit on a full disk, and each attempt would fill that again.
+        let refusal = marked.err().filter(|error| error.kind() != io::ErrorKind::StorageFull && !is_hurried());
+        match (of_history, refusal.map(failed("save data in", dir))) {
+            (Err(error), _) if is_hurried() => return format!("the node {error}. {HISTORY_LOST}. Also, {of_data}"),
+            (Err(error), _) | (_, Some(error)) => tell(&format!("files are lost, and the node {error}. {UNSAVED}")),
+            (Ok(Some(warning)), None) => return format!("{of_data}. Note that {warning}"),
+            (Ok(None), None) => return of_data,
         }
     }
 }
@@ -95,8 +99,6 @@ fn save(chain: &ChainReader, dir: &Path, files: &mut BTreeMap<PathBuf, Held>) ->
     let mishaps: String = files.values_mut().filter_map(|file| Some(file.look(&chain.blocks).err()? + "; ")).collect();
     let network = chain.blocks.files().network;
     let target = segments(&dir.join(RESCUED_BLOCKS), network);
-    // The copies report a failure.
-    let _ = create_durably(&dir.join(RESCUED_BLOCKS)).and_then(|()| std::fs::write(pending(dir), ""));
     let mut blocks = Heights::default();
     let mut results = vec![copy_blocks(chain.blocks.latest(), &target, &mut blocks)];
     let mut saved = Vec::new();
@@ -149,7 +151,11 @@ pub(super) fn adopt(dir: &Path, network: GenesisHash) -> Result<bool, StoreError
 /// Fails while saved data waits, since the other files then give an old or incomplete chain.
 pub(super) fn check_adopted(dir: &Path) -> Result<(), StoreError> {
     let cause = "the node has saved data when it lost files; put that back with `timed db repair`";
-    if pending(dir).exists() { Err(failed("use", dir)(std::io::Error::other(cause))) } else { Ok(()) }
+    if pending(dir).exists() { Err(failed("use", dir)(io::Error::other(cause))) } else { Ok(()) }
+}
+
+fn mark_pending(dir: &Path) -> io::Result<()> {
+    create_durably(&dir.join(RESCUED_BLOCKS)).and_then(|()| std::fs::write(pending(dir), ""))
 }
 
 fn pending(dir: &Path) -> PathBuf {

@@ -140,9 +140,9 @@ impl WatchedFiles {
         let Err(mishap) = found.map(|moved| files.show(moved.into_iter().flatten())) else { return Ok(()) };
         let tell = |state: &str| {
             files.is_lost.store(true, Ordering::Relaxed);
-            files.show([format!("{mishap}. {state}")]);
+            files.show([state.to_owned()]);
         };
-        Err(StoreError::lost(dir, rescued::save_all(chain, dir, journal, &mut held, tell, is_hurried)))
+        Err(StoreError::lost(dir, rescued::save_all(chain, dir, journal, &mut held, &mishap, tell, is_hurried)))
     }
 
     fn show(&self, warnings: impl IntoIterator<Item = String>) {

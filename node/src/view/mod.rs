@@ -339,7 +339,10 @@ impl View {
         if self.disks.is_any_hung() {
             return Some("its disk hangs; `timed healthcheck` names it");
         }
-        self.chain.files()?.is_lost().then_some("it is stopping, because its files were deleted or overwritten")
+        self.chain
+            .files()?
+            .is_lost()
+            .then_some("its files were deleted or overwritten; read its log before you stop it")
     }
 
     /// Returns the time on a clock that never goes back.

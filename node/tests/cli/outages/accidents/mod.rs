@@ -49,7 +49,13 @@ fn suffer(site: &Site, case: &Case, mut node: Node) {
     match case.ending {
         Ending::Remedy | Ending::Stop => node.process.signal("-TERM"),
         Ending::Kill => node.process.signal("-KILL"),
-        Ending::FullDisk => {}
+        Ending::FullDisk => {
+            let is_waiting = || site.log().contains("Do not stop the node");
+            until("the end, or the wait for space", || is_waiting() || node.process.has_ended());
+            if is_waiting() {
+                node.process.signal("-TERM");
+            }
+        }
     }
     node.process.wait();
     site.shell("rm -f disk/filler").ok();
@@ -246,6 +252,31 @@ fn saved_data_is_not_overlooked_and_a_restore_may_spare_only_the_configured_hist
     }
     site.shell("timed db repair; timed db verify; rm disk/node/history.rescued-*").ok();
     resume(&site, &case, 0).unwrap();
+}
+
+/// Regression test: the node stopped for the low disk, or as soon as its history was safe, and lost the rest.
+#[test]
+fn a_node_that_may_not_write_keeps_history_and_data_until_it_may_d_32() {
+    if !(can_mount() && has_programs(&["nsenter"])) {
+        return;
+    }
+    let case = Case { ending: Ending::FullDisk, ..restore(&[]) };
+    let site = Site::new(&case);
+    let mut node = prepare(&site, &case);
+    // Mounts refuse even root.
+    let restore = "cd disk; mv node old; cp -a ../backup/node .; rm -r old
+        mount --bind -o ro node/data node/data; mount --rbind -o ro node node";
+    node.process.signal("-STOP");
+    site.shell(restore).ok();
+    node.process.signal("-CONT");
+    site.network.await_log("node-1", "files are lost, and the node cannot save the vote history");
+    // The node looks at its disk every 5 s.
+    site.shell("fallocate -l 100m disk/filler; sleep 6; mount -o remount,bind,rw disk/node").ok();
+    site.network.await_log("node-1", "files are lost, and the node cannot save data");
+    site.shell("mount -o remount,bind,rw disk/node/data").ok();
+    assert_eq!(node.process.wait().code(), Some(4));
+    site.shell("rm disk/filler timecoin-*.signed; ls disk/node/data/{blocks,ledger}.rescued").ok();
+    resume(&site, &case, site.witness.height()).unwrap();
 }
 
 #[test]
