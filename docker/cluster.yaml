@@ -1,7 +1,7 @@
 # A development network in containers, created at the first start. Its money is worthless.
 #
 #   docker compose up -d --wait                                    in the repository's root
-#   docker compose --profile monitoring --profile traffic up -d    dashboards at http://127.0.0.1:3000
+#   docker compose --profile monitoring up -d --scale traffic=1    dashboards at http://127.0.0.1:3000
 #
 # `timed init --compose --validators 7 > docker/seven.yaml` writes this file for another size; run
 # it with `docker compose -p timecoin-seven -f docker/seven.yaml up -d`. README.md lists the variables.
@@ -101,17 +101,19 @@ services:
     healthcheck: {test: [CMD, timed, healthcheck, --url, "http://127.0.0.1:24180/"]}
     ports: ["${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_FAUCET_PORT:-24180}:24180"]
 
-  # About two payments a second, so that the dashboards show something.
+  # About two payments a second, so that the dashboards show something. With a profile, `down` would leave it.
   traffic:
     <<: *program
-    profiles: [traffic]
+    scale: ${TIMECOIN_TRAFFIC:-0}
     pull_policy: ${TIMECOIN_PULL:-never}
     restart: unless-stopped
     depends_on:
-      node-1: {condition: service_healthy}
+      init: {condition: service_completed_successfully}
     command: traffic --mnemonic-file /keys/cluster/mnemonic.txt --rpc http://node-1:24104
     volumes: ["cluster-keys:/keys:ro"]
-    healthcheck: {disable: true}
+    tmpfs: ["/tmp:uid=10001"]
+    # It has no health of its own, and `--wait` of Compose 2 refuses a disabled check.
+    healthcheck: {test: [CMD, timed, healthcheck, --url, "http://node-1:24102/readyz"]}
 
   prometheus:
     extends: {file: monitoring/services.yaml, service: prometheus}

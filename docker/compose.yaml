@@ -59,7 +59,7 @@ services:
 # The genesis file is public. Mounted as a volume, a missing file would become a directory.
 secrets:
   genesis:
-    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file. To fetch that, remove this variable, set TIMED_NETWORK__BOOTSTRAP, and use docker/node.yaml. The cluster starts from the repository's root}
+    file: ${TIMECOIN_GENESIS:?it must be the path of the network's genesis file. To fetch that, leave it unset, put TIMED_NETWORK__BOOTSTRAP into docker/.env, and use docker/node.yaml or docker/compose. The cluster starts from the repository's root}
 
 volumes:
   keys:

@@ -47,6 +47,12 @@ fn the_lines_of_the_readme_end_in_a_final_payment_and_a_living_dashboard() {
     assert!(!reader.run("docker compose ps --all").contains("my-node"));
     reader.run("docker volume inspect timecoin-node_keys; docker compose -f docker/node.yaml down");
 
+    // A container that outlasted this would keep the keys, but not their blocks.
+    assert!(
+        !reader
+            .run("docker compose down --volumes >/dev/null 2>&1; docker volume ls --filter name=timecoin")
+            .contains("cluster-keys")
+    );
     reader.run(README.split('`').find(|code| code.starts_with("docker compose") && code.ends_with("down")).unwrap());
     assert_eq!(reader.run("docker ps --all --quiet --filter name=timecoin"), "");
     assert!(reader.run("! docker/compose cluster renew").contains("node-1 is not running"));

@@ -17,9 +17,12 @@ use timecoin_client::wallet::{Phrase, read_private_text};
 use timecoin_client::{Chain, Client, Order, Trust, Wallet};
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
+use timecoin_protocol::keys::SecretKey;
 
 /// Pause between two payments.
 const PAUSE: Duration = Duration::from_millis(500);
+/// Number of payments after which the wallet is opened anew, since it keeps a temporary file for each.
+const PAYMENTS_PER_WALLET: usize = 100;
 /// Amount of each payment.
 const AMOUNT: Amount = Amount(UNITS_PER_TIME);
 /// Amount that the account takes from a funded address whenever fees have used up half of it.
@@ -40,33 +43,46 @@ impl TrafficArgs {
     /// Pays until Ctrl-C.
     pub(super) async fn run(self, output: Output) -> Result<Exit, Failure> {
         let mut stop = StopSignals::for_server().map_err(Failure::Runtime)?;
+        let phrase = Phrase::parse(&read_private_text(&self.mnemonic_file)?)?;
+        let client = Client::new(&self.rpc, None)?;
         tokio::select! {
             () = stop.requested() => Ok(Exit::Ok),
-            Err(failure) = Box::pin(self.stream(output)) => Err(failure),
+            never = Box::pin(stream(&client, &phrase, output)) => match never {},
         }
     }
+}
 
-    async fn stream(&self, output: Output) -> Result<Infallible, Failure> {
-        let phrase = Phrase::parse(&read_private_text(&self.mnemonic_file)?)?;
-        let chain = Chain::connect(Client::new(&self.rpc, None)?, Trust::default()).await?;
-        if chain.network().kind != NetworkKind::Devnet {
-            return Err(Misuse::Other("the node is not on a development network").into());
-        }
-        let wallet = Wallet::new(chain, phrase.keys(NetworkKind::Devnet, ACCOUNT_TRAFFIC, 0..1), None)?;
-        let address = wallet.chain().address(&wallet.home());
-        let mut has_worked = None;
-        loop {
-            let paid = pay(&wallet, &phrase).await;
-            // Only changes are told, so that an outage does not fill the log.
-            if has_worked.replace(paid.is_ok()) != Some(paid.is_ok()) {
-                match paid {
-                    Ok(()) => output.result(&json!({"paying": address}), || format!("{address} is paying itself")),
-                    Err(failure) => output.warn(&format!("payments fail, and are tried again: {failure}")),
+/// Pays through all outages. Only changes are told, so that the log stays short.
+async fn stream(client: &Client, phrase: &Phrase, output: Output) -> Infallible {
+    let mut is_working = None;
+    loop {
+        let series = async {
+            let wallet = open(client, phrase.keys(NetworkKind::Devnet, ACCOUNT_TRAFFIC, 0..1)).await?;
+            let address = wallet.chain().address(&wallet.home());
+            for _ in 0..PAYMENTS_PER_WALLET {
+                pay(&wallet, phrase).await?;
+                if is_working.replace(true) != Some(true) {
+                    output.result(&json!({"paying": address}), || format!("{address} is paying itself"));
                 }
+                tokio::time::sleep(PAUSE).await;
+            }
+            Ok::<_, Failure>(())
+        };
+        if let Err(failure) = series.await {
+            if is_working.replace(false) != Some(false) {
+                output.warn(&format!("payments fail, and are tried again: {failure}"));
             }
             tokio::time::sleep(PAUSE).await;
         }
     }
+}
+
+async fn open(client: &Client, keys: Vec<SecretKey>) -> Result<Wallet, Failure> {
+    let chain = Chain::connect(client.clone(), Trust::default()).await?;
+    if chain.network().kind != NetworkKind::Devnet {
+        return Err(Misuse::Other("the node is not on a development network").into());
+    }
+    Ok(Wallet::new(chain, keys, None)?)
 }
 
 async fn pay(wallet: &Wallet, phrase: &Phrase) -> Result<(), Failure> {
@@ -80,7 +96,7 @@ async fn pay(wallet: &Wallet, phrase: &Phrase) -> Result<(), Failure> {
 /// Returns the wallet of the last funded address that has money. Users begin with the first.
 async fn sponsor(client: &Client, phrase: &Phrase) -> Result<Wallet, Failure> {
     for key in funded_keys(phrase).into_iter().rev() {
-        let wallet = Wallet::new(Chain::connect(client.clone(), Trust::default()).await?, vec![key], None)?;
+        let wallet = open(client, vec![key]).await?;
         if wallet.balance().await?.spendable > REFILL.units() {
             return Ok(wallet);
         }
