@@ -8,5 +8,8 @@ name: timecoin-node
 
 include:
   - env_file: node.env
-    # Without TIMECOIN_NETWORK, the last file repeats the second, which changes nothing.
-    path: [compose.yaml, override.yaml, "${TIMECOIN_NETWORK:+joined.}override.yaml"]
+    path:
+      - compose.yaml
+      - fetch.override.yaml
+      # A path cannot be optional, so without TIMECOIN_NETWORK this repeats the one before, which changes nothing.
+      - fetch.override.yaml${TIMECOIN_NETWORK:+/../joined.override.yaml}

@@ -84,6 +84,7 @@ fn plain_compose_spares_the_volumes_of_the_first_version_and_the_script_names_th
 
     reader.run("docker compose up -d node-1");
     assert!(reader.run("docker/compose cluster ps").contains("-old_cluster-keys are not used"));
+    assert!(!reader.run("TIMECOIN_OLD_PROJECT= docker/compose cluster ps").contains("are not used"));
     let (_, section) = DOCKER_PAGE.split_once("## Volumes of version 0.1").unwrap();
     reader.run(section.split('`').find(|code| code.ends_with("down --volumes")).unwrap());
     reader.run("docker/compose cluster up -d node-1");

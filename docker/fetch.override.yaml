@@ -1,4 +1,6 @@
 # Lets the single node fetch its genesis file if it has none. node.env sets the variables, or else `docker/compose node`.
+#
+# Keep this name: existing containers mount the file in place of a genesis file, and would not restart without it.
 
 services:
   my-node:
