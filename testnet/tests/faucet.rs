@@ -3,8 +3,12 @@
 
 use crate::support::{TESTNET, testnet, timed};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::Path;
-use timecoin_harness::{Process, command, http};
+use timecoin_harness::socket::body;
+use timecoin_harness::{NetworkDirectory, Node, Process, block_on, command, http};
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_protocol::amount::{Amount, format_time};
 
 const FIRST: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
 
@@ -39,6 +43,40 @@ impl Faucet {
     fn ask(&self, address: &str, ip: &str) -> (u16, String) {
         request(&self.host, "POST /", &format!("X-Forwarded-For: {ip}\r\n"), &format!("address={address}"))
     }
+}
+
+/// Regression test: each visitor waited for the payments of all before, and was refused after 20 s.
+#[test]
+fn visitors_who_wait_share_a_payment_as_far_as_the_money_goes() {
+    let network = NetworkDirectory::with_blocks(1, 1_000, 600);
+    let node = Node::start(network.timed("node-1").arg("--set=rpc.cookie_file="));
+    node.await_ready();
+    let server = node.rpc().trim_start_matches("http://").trim_end_matches('/').parse().unwrap();
+    let balance = |address: &str| {
+        block_on(http::post(server, &body("getbalance", json!([address])))).json()["result"]["final"].as_u64().unwrap()
+    };
+    let mnemonic = network.path("mnemonic.txt");
+    // The faucet gives away the money of ten equal accounts, which does for 39 visitors after the fees.
+    let units = balance(&Faucet::start(node.rpc(), &mnemonic, &[]).refill) / 4;
+    let faucet = Faucet::start(node.rpc(), &mnemonic, &["--amount", &format_time(Amount(units))]);
+    let host = faucet.host.as_str();
+    let visit = |number: u8| {
+        let address = address_text(&Owner([number; 20]), NetworkKind::Devnet);
+        let from = format!("X-Forwarded-For: 192.0.2.{number}\r\n");
+        let (status, answer) = request(host, "POST /", &from, &format!("address={address}"));
+        assert!(status == 200 || answer.contains("the faucet is empty"), "{answer}");
+        (address, answer.split_once(": payment ").map(|(_, txid)| txid.to_owned()))
+    };
+    let visits: Vec<_> = std::thread::scope(|scope| {
+        let visitors: Vec<_> = (1..=60).map(|number| scope.spawn(move || visit(number))).collect();
+        visitors.into_iter().map(|visitor| visitor.join().unwrap()).collect()
+    });
+    for (address, txid) in &visits {
+        assert_eq!(balance(address), if txid.is_some() { units } else { 0 });
+    }
+    let txids: Vec<&String> = visits.iter().filter_map(|(_, txid)| txid.as_ref()).collect();
+    assert_eq!(txids.len(), 39);
+    assert!(BTreeSet::from_iter(&txids).len() < txids.len());
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! A faucet: a web page that gives out test money.
 //!
-//! A request is checked by [`limits`], paid by [`payer`], and answered by [`page`].
+//! A request is checked by [`limits`], paid by [`payer`] together with all that wait, and answered by [`page`].
 
 mod claims_file;
 mod command;
 pub mod limits;
 pub mod page;
 pub mod payer;
+mod payouts;
 
 pub use command::FaucetArgs;
 
@@ -15,7 +16,7 @@ use super::output::Output;
 use crate::http_server::forwarded_for;
 use crate::mutex::lock;
 use crate::node::random_key;
-use crate::wallet::{BuildError, Voucher};
+use crate::wallet::Voucher;
 use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, State};
 use axum::http::header::{ACCEPT, CONTENT_TYPE, LOCATION};
@@ -26,6 +27,7 @@ use ipnet::IpNet;
 use limits::{Limits, Refusal};
 use page::{Offer, Page};
 use payer::Payer;
+use payouts::{Outcome, Payouts};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
@@ -37,8 +39,8 @@ use tokio::sync::Semaphore;
 
 /// Maximum size of a request body, in bytes. It holds only an address.
 const REQUEST_BYTES_MAX: usize = 1_024;
-/// Maximum number of requests that wait for their payment; further ones are refused.
-const WAITING_MAX: usize = 64;
+/// Maximum number of requests that wait for their payment; further ones are refused. They and the change fit one transaction.
+const WAITING_MAX: usize = timecoin_protocol::bounds::OUTPUTS_MAX - 1;
 /// Time for which the page relies on the last balance, so that visitors cause no load at the node.
 const BALANCE_AGE_MAX: Duration = Duration::from_secs(2);
 
@@ -52,6 +54,7 @@ pub struct Faucet {
     limits: Mutex<Limits>,
     file: Option<ClaimsFile>,
     waiting: Semaphore,
+    payouts: Payouts,
     /// The time of the last look at the balance, and whether the faucet was empty.
     was_empty: tokio::sync::Mutex<Option<(Instant, bool)>>,
 }
@@ -63,7 +66,16 @@ impl Faucet {
         let limits = Mutex::new(Limits::new(Duration::from_secs(hours * 3_600)));
         let proxies = proxies.into_iter().map(|proxy| proxy.to_canonical().into()).collect();
         let waiting = Semaphore::new(WAITING_MAX);
-        Self { payer, hours, proxies, limits, file: None, waiting, was_empty: tokio::sync::Mutex::default() }
+        Self {
+            payer,
+            hours,
+            proxies,
+            limits,
+            file: None,
+            waiting,
+            payouts: Payouts::default(),
+            was_empty: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Serves the page until `stop` resolves.
@@ -85,7 +97,7 @@ impl Faucet {
 
     /// Pays the address in a form, at the request of `ip`. The address `wallet` asks for a voucher, and
     /// the answer is then a redirection to its link.
-    async fn claim(&self, form: &str, ip: IpAddr) -> (StatusCode, String) {
+    async fn claim(self: &Arc<Self>, form: &str, ip: IpAddr) -> (StatusCode, String) {
         let Some((_, text)) =
             form_urlencoded::parse(form.as_bytes()).find(|(name, text)| name == "address" && !text.is_empty())
         else {
@@ -107,7 +119,7 @@ impl Faucet {
     }
 
     /// Pays an owner within the limits. `text` names it in the answer.
-    async fn give(&self, owner: Owner, amount: Amount, text: &str, ip: IpAddr) -> (StatusCode, String) {
+    async fn give(self: &Arc<Self>, owner: Owner, amount: Amount, text: &str, ip: IpAddr) -> (StatusCode, String) {
         let Ok(_place) = self.waiting.try_acquire() else {
             return (StatusCode::SERVICE_UNAVAILABLE, "too many requests at once; try again in a minute".to_owned());
         };
@@ -118,30 +130,26 @@ impl Faucet {
             };
             return (status, refusal.to_string());
         }
-        // The claim is on disk before the money leaves.
-        let paid = async {
-            self.save()?;
-            self.payer.send(owner, amount).await
-        };
-        match paid.await {
-            Ok((txid, is_final)) => {
-                let doubt = if is_final { "" } else { ", but not final yet; the network may be paused" };
-                let answer = format!("{} sent to {text}{doubt}: payment {txid}", self.payer.amount());
-                log(&answer);
-                (StatusCode::OK, answer)
-            }
-            Err(failure) => {
+        let (txid, doubt) = match self.pay_out((owner, amount)).await {
+            Outcome::Final(txid) => (txid, ""),
+            Outcome::Pending(txid) => (txid, ", but not final yet; the network may be paused"),
+            Outcome::Unknown(txid) => (txid, ", but the node has not confirmed that; the faucet keeps sending it"),
+            Outcome::Failed { is_empty, reason } => {
                 self.limits().release(owner, ip);
                 // If this fails too, the claim returns at a restart, which is the safe side.
                 let _ = self.save();
-                log(&format!("a payment failed: {failure}; it was for {text}"));
-                let reason = match failure {
-                    Failure::Build(BuildError::Coins(_)) => "the faucet is empty",
-                    _ => "the faucet cannot pay at the moment; try again later",
+                log(&format!("a payment failed: {reason}; it was for {text}"));
+                let reason = if is_empty {
+                    "the faucet is empty"
+                } else {
+                    "the faucet cannot pay at the moment; try again later"
                 };
-                (StatusCode::SERVICE_UNAVAILABLE, reason.to_owned())
+                return (StatusCode::SERVICE_UNAVAILABLE, reason.to_owned());
             }
-        }
+        };
+        let answer = format!("{} sent to {text}{doubt}: payment {txid}", self.payer.amount());
+        log(&answer);
+        (StatusCode::OK, answer)
     }
 
     fn save(&self) -> Result<(), Failure> {

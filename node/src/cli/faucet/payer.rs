@@ -94,12 +94,16 @@ impl Payer {
     /// # Errors
     /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.
     pub async fn pay(&self, to: Owner) -> Result<Txid, Failure> {
-        Ok(self.send(to, self.amount).await?.0)
+        Ok(self.send(&[(to, self.amount)]).await?.0)
     }
 
-    /// Pays as [`pay`](Self::pay) does. Also returns whether the payment is final.
-    pub(super) async fn send(&self, to: Owner, amount: Amount) -> Result<(Txid, bool), Failure> {
-        let mut order = Order::new(to, amount).with_memo("faucet");
+    /// Pays as [`pay`](Self::pay) does, in one transaction. Also returns whether the payment is final.
+    pub(super) async fn send(&self, payees: &[(Owner, Amount)]) -> Result<(Txid, bool), Error> {
+        let order = match *payees {
+            [(to, amount)] => Order::new(to, amount),
+            _ => Order::many(payees.iter().copied()),
+        };
+        let mut order = order.with_memo("faucet");
         (order.wait, order.again) = (FINAL_TIMEOUT, true);
         match self.wallet.pay(&order).await {
             Err(Error::NotFinal { txid, was_accepted: true, .. }) => Ok((txid, false)),
