@@ -23,8 +23,7 @@ pub(crate) const LATENCY_BUCKETS_US: [u32; 44] = [
     400_000, 500_000, 600_000, 800_000, 1_000_000, 1_250_000, 1_500_000, 2_000_000, 2_500_000, 3_000_000, 4_000_000,
     5_000_000, 6_000_000, 8_000_000, 10_000_000,
 ];
-/// Maximum number of connected peers, incoming and outgoing, excluding validators. Beyond this, one
-/// is disconnected (N-19).
+/// Maximum number of inbound peers, excluding validators. Beyond this, one is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;
 /// Additional peer slots for the validators of this epoch and the next.
 pub const VALIDATOR_PEERS_MAX: usize = 2 * timecoin_protocol::bounds::VALIDATORS_MAX;
@@ -141,7 +140,7 @@ pub const AGENT_CHARS_MAX: usize = 64;
 /// Maximum number of peers remembered for redialling, besides bootstrap peers. The one with the
 /// most failures is dropped first.
 pub const KNOWN_PEERS_MAX: usize = 4_096;
-/// With fewer connected peers than this, all known peers are redialled continually.
+/// Number of outbound peers with a path to the validators that a node seeks (N-18).
 pub const PEERS_WANTED: usize = 8;
 /// Initial delay before redialling a lost or unreachable peer, in milliseconds. Doubles each time.
 pub const REDIAL_FIRST_MS: u64 = 100;
@@ -156,7 +155,7 @@ pub const PING_INTERVAL_MS: u64 = 2_000;
 pub const PING_TIMEOUT_MS: u64 = 3_000;
 /// Number of relays with which a validator keeps a reservation (N-39).
 pub(crate) const RELAYS_WANTED: usize = 2;
-/// Duration of the visit of a peer above the limit, in milliseconds. Kademlia asks after 500 ms.
+/// Duration of the visit of a peer above the limit, in milliseconds.
 pub(crate) const VISIT_MS: u64 = 3_000;
 /// Highest value of `network.peers_max`.
 pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
@@ -278,13 +277,16 @@ pub const GOSSIP_INTERVAL_MS: u64 = 5;
 pub const RELAY_INTERVAL_MS: u64 = 10;
 /// Number of vote relays used by a node that is not connected to all validators.
 pub const RELAYS: usize = 2;
-/// Time after which a silent relay is replaced, in milliseconds.
+/// Time for which a new source of votes must overlap with an old one to take over without a gap, in milliseconds (P-10).
+/// A dead connection is noticed only after up to 16 s.
+pub(crate) const SOURCE_OVERLAP_MS: u64 = 20_000;
+/// Time beyond two block intervals after which a silent relay is replaced, in milliseconds.
 pub const RELAY_SILENCE_MS: u64 = 10_000;
 /// Bytes of votes relayed per validator and second. The burst is twice that, enough for the largest
 /// seal. Votes for 5,000 payments per second take 330 kB.
 pub const RELAYED_BYTES_PER_SECOND_MAX: u32 = 512 * 1024;
-/// Maximum number of peers that this node relays votes to, besides validators and bootstrap peers.
-/// Others must choose another relay.
+/// Number of peers that this node relays votes to under any load, besides validators and bootstrap peers.
+/// Others are served while its bandwidth allows, and prefer another relay.
 pub const RELAY_TAKERS_MAX: usize = 32;
 /// Maximum number of vote messages queued for one peer. Beyond this, the peer loses votes and must
 /// request them.
@@ -312,10 +314,12 @@ pub const GAUGES_INTERVAL_MS: u64 = 100;
 /// Maximum number of entries in the known peers file.
 pub const KNOWN_NODES_MAX: usize = 512;
 /// Initial interval between this node's announcements, in milliseconds. Doubles each time, and
-/// resets when a peer becomes ready.
+/// resets as N-34 says.
 pub const ANNOUNCE_FIRST_MS: u64 = 250;
 /// Maximum interval between this node's announcements, in milliseconds.
 pub const ANNOUNCE_MAX_MS: u64 = 30_000;
+/// Age up to which an announcement shows that its node runs, in milliseconds. One repetition may be lost.
+pub(crate) const ANNOUNCEMENT_FRESH_MS: u64 = 2 * ANNOUNCE_MAX_MS + 10_000;
 /// Initial delay between dials of a validator, in milliseconds. Doubles each time.
 pub const DIAL_FIRST_MS: u64 = 500;
 /// Maximum delay between dials of a validator, in milliseconds.

@@ -2,22 +2,28 @@
 //!
 //! One vote is enough to learn of a payment, since the engine requests the rest (F-6). So a node misses nothing
 //! while it keeps up with the chain and has one *source* of votes without a break. Its sources are the connected
-//! nodes of validators or, without any, the peers that relay their votes. Strangers that come and go are neither,
+//! nodes of validators, if they have a third of the weight, and its relays. Strangers that come and go are neither,
 //! and cannot open a gap.
+//!
+//! A relay can only pass on what it hears. So this module also tells the node's subscribers of each break (N-46),
+//! and a gap travels down to all who have no other source.
 //!
 //! A quiet network looks like a dead link. But a node asks for a status every few seconds (N-22), so the
 //! answers serve as a heartbeat.
 
 use super::tags::PeerTags;
+use crate::bounds::SOURCE_OVERLAP_MS;
 use crate::clock::{BEHIND_MS_MAX, date};
 use crate::masternodes::Directory;
+use crate::network::Position;
 use crate::status::quorum::{Heard, is_own_quorum};
 use crate::store::LedgerStore;
 use crate::sync::PeerHeights;
 use crate::view::{GapCause, Hearing, Heartbeat};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_protocol::engine::{Engine, PeerTag, Signing, Time};
+use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Height;
 
@@ -26,6 +32,16 @@ const CHECK_INTERVAL_MS: u64 = 100;
 /// Time without a new block or a peer's word that there is none, after which the link counts as dead, in
 /// milliseconds. It covers the 2.5 s between the requests of an idle node, and a round trip of 3 s.
 const SILENCE_MS_MAX: u64 = 6_000;
+
+/// The reason for which a peer is a source of votes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Validator(PublicKey),
+    /// A relay that reports its breaks, with the number of its present feed.
+    Feed(u64),
+    /// A peer of an earlier release that has sent votes for the latest blocks.
+    EarlierRelay,
+}
 
 /// Watches the connections and the driver's own pace, and reports gaps to the engine.
 pub(super) struct GapDetector {
@@ -36,8 +52,9 @@ pub(super) struct GapDetector {
     obstacle: Option<GapCause>,
     /// The event that opened the last gap.
     cause: Option<GapCause>,
-    /// The sources at the last check. A peer that reconnects gets a new tag.
-    sources: Vec<PeerTag>,
+    /// The sources at the last check, each with the time from which it is enough by itself. A peer that reconnects gets
+    /// a new tag.
+    sources: BTreeMap<(PeerTag, Source), Time>,
     /// Whether the connected validators had over a third of the weight, so that each final payment needs one of them.
     has_weak_quorum: bool,
     /// The peers that have sent votes for the latest blocks, each with our tip at that time.
@@ -48,13 +65,14 @@ pub(super) struct GapDetector {
 
 impl GapDetector {
     pub fn new(directory: Arc<Directory>, peers: Arc<PeerTags>) -> Self {
+        directory.view().swarm.reception.set_hearing(false);
         Self {
             checked: directory.view().heartbeat(),
             directory,
             peers,
             obstacle: Some(GapCause::Start),
             cause: Some(GapCause::Start),
-            sources: Vec::new(),
+            sources: BTreeMap::new(),
             has_weak_quorum: false,
             relays: BTreeMap::new(),
             level_at: Time(0),
@@ -79,18 +97,26 @@ impl GapDetector {
             return;
         }
         self.checked = beat;
-        let is_unbroken = self.renew_sources(engine.chain_state());
+        let is_unbroken = self.renew_sources(now, engine.chain_state(), engine.has_gap());
         if self.is_needed_for_finality(engine) {
             (self.obstacle, self.cause, self.level_at) = (None, None, now);
-            return engine.set_hearing(now, true);
+            return self.set_hearing(now, engine, true);
         }
         let event = interruption.or((!is_unbroken).then_some(GapCause::LostVotes));
         self.obstacle = self.obstacle(now, engine.chain_state(), peer_heights);
         if let Some(cause) = event.or(self.obstacle) {
             self.cause.get_or_insert(cause);
-            engine.set_hearing(now, false);
+            self.set_hearing(now, engine, false);
         }
-        engine.set_hearing(now, self.obstacle.is_none());
+        self.set_hearing(now, engine, self.obstacle.is_none());
+    }
+
+    fn set_hearing(&self, now: Time, engine: &mut Engine<LedgerStore>, is_hearing: bool) {
+        engine.set_hearing(now, is_hearing);
+        let swarm = &self.directory.view().swarm;
+        if swarm.reception.set_hearing(is_hearing) {
+            swarm.peer_control.wake();
+        }
     }
 
     /// Returns the state after a turn, for readers.
@@ -110,23 +136,51 @@ impl GapDetector {
     }
 
     /// Finds the present sources. Returns whether one has delivered all its votes since the last check.
-    fn renew_sources(&mut self, state: &ChainState) -> bool {
+    fn renew_sources(&mut self, now: Time, state: &ChainState, has_gap: bool) -> bool {
         let overflowed = self.directory.view().swarm.dropped_votes.take();
-        let is_intact = |tag: &PeerTag| self.peers.peer(*tag).is_some_and(|peer| !overflowed.contains(&peer));
-        let is_unbroken = self.sources.iter().any(is_intact);
-        // The remaining validators may be cut off together with this node.
+        let position = self.directory.view().swarm.position.load_full();
         let has_weak_quorum = state.validators.has_honest(self.directory.connected_weight(&state.validators));
-        let has_lost_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum) && !has_weak_quorum;
+        let had_weak_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum);
+        // The remaining validators may be cut off together with this node. Only a feed would say so.
+        let has_lost_quorum = had_weak_quorum && !has_weak_quorum;
+        self.sources.retain(|(tag, source), _| {
+            self.peers.peer(*tag).filter(|peer| !overflowed.contains(peer)).is_some_and(|peer| match source {
+                Source::Validator(key) => !has_lost_quorum && self.directory.node_of(key) == Some(peer),
+                Source::Feed(number) => position.feeds.get(&peer) == Some(&Some(*number)),
+                Source::EarlierRelay => true,
+            })
+        });
+        let is_unbroken = self.sources.values().any(|since| *since <= now);
 
         // Votes for a block may arrive only after it, or not at all if a status has brought them first.
         self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
+        let present = self.present_sources(state, &position);
+        // The old sources may be dead already, so a new one counts only once that would have shown. It need not
+        // wait if a gap covers that time, or if it takes over from sources that the node no longer needs.
+        let is_handover =
+            (has_weak_quorum && !had_weak_quorum) || self.sources.keys().any(|old| !present.contains(old));
+        let counts_at_once = has_gap || !is_unbroken || is_handover;
+        let since = |source| self.sources.get(&source).copied().unwrap_or(now.plus_ms(SOURCE_OVERLAP_MS));
+        self.sources =
+            present.into_iter().map(|source| (source, if counts_at_once { now } else { since(source) })).collect();
+        is_unbroken
+    }
+
+    fn present_sources(&self, state: &ChainState, position: &Position) -> BTreeSet<(PeerTag, Source)> {
         let weighted = state.validators.members().iter().filter(|member| !member.weight.is_seat());
-        let nodes = weighted.filter_map(|member| self.directory.node_of(&member.key));
-        self.sources = nodes.filter_map(|peer| self.peers.known(&peer)).collect();
-        if self.sources.is_empty() {
-            self.sources.extend(self.relays.keys());
+        let nodes =
+            weighted.filter_map(|member| Some((self.directory.node_of(&member.key)?, Source::Validator(member.key))));
+        // A payment can become final without the votes of a few validators. So those count only as relays, if they can.
+        let mut sources: Vec<_> =
+            nodes.filter(|(peer, _)| self.has_weak_quorum || !position.feeds.contains_key(peer)).collect();
+        if sources.is_empty() {
+            let senders = self.relays.keys().filter_map(|tag| self.peers.peer(*tag));
+            sources.extend(
+                senders.filter(|peer| !position.feeds.contains_key(peer)).map(|peer| (peer, Source::EarlierRelay)),
+            );
         }
-        is_unbroken && !has_lost_quorum
+        sources.extend(position.feeds.iter().filter_map(|(peer, feed)| Some((*peer, Source::Feed((*feed)?)))));
+        sources.into_iter().filter_map(|(peer, source)| Some((self.peers.known(&peer)?, source))).collect()
     }
 
     /// Returns the reason for which votes may be getting lost now, if there is one.
@@ -141,7 +195,7 @@ impl GapDetector {
         } else if self.level_at.plus_ms(SILENCE_MS_MAX) < now && tip_age_ms > SILENCE_MS_MAX {
             Some(GapCause::Silence)
         } else {
-            let is_heard = self.has_weak_quorum || state.validators.has_honest(Heard::of(view).weight);
+            let is_heard = self.has_weak_quorum || state.validators.has_honest(Heard::directly(view).weight);
             (self.sources.is_empty() || !is_heard).then_some(GapCause::LostVotes)
         }
     }

@@ -4,12 +4,13 @@
 use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers};
 use super::own_key::OwnKey;
+use super::pauses::Pauses;
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
-    REDIAL_MAX_MS, VISIT_MS,
+    REDIAL_MAX_MS,
 };
 use crate::clock::{self, Clock, ValidatorDates, date};
-use crate::network::{Command, GossipId, LocalAddresses, is_circuit};
+use crate::network::{Command, GossipId, LocalAddresses, STORED_ANNOUNCEMENT, is_circuit};
 use crate::view::{MasternodeEntry, View};
 use libp2p::{Multiaddr, PeerId};
 use rand::seq::IndexedRandom;
@@ -17,10 +18,10 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Time, Verdict};
-use timecoin_protocol::keys::{SecretKey, Verified};
+use timecoin_protocol::keys::{PublicKey, SecretKey, Verified};
 use timecoin_protocol::wire::{Announcement, Topic};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
@@ -39,39 +40,6 @@ const PROMPT_ANSWERS_MAX: u8 = 3;
 
 /// Initial backoff for dials.
 const DIALLING: Pauses = Pauses::new(DIAL_FIRST_MS, DIAL_MAX_MS);
-
-/// Exponential backoff from `first_ms` to `max_ms`.
-#[derive(Clone, Copy, Debug)]
-struct Pauses {
-    /// Start of the current pause.
-    since: Time,
-    pause_ms: u64,
-    first_ms: u64,
-    max_ms: u64,
-}
-
-impl Pauses {
-    const fn new(first_ms: u64, max_ms: u64) -> Self {
-        Self { since: Time(0), pause_ms: 0, first_ms, max_ms }
-    }
-
-    /// Returns whether the pause is over, or has lasted `at_most_ms`; if so, the next one begins.
-    fn is_due(&mut self, now: Time, at_most_ms: u64) -> bool {
-        let due = now >= self.since.plus_ms(self.pause_ms.min(at_most_ms));
-        if due {
-            self.since = now;
-            self.pause_ms = self.pause_ms.saturating_mul(2).clamp(self.first_ms, self.max_ms);
-        }
-        due
-    }
-
-    /// Resets the backoff to its first pause.
-    fn restart(&mut self, now: Time) {
-        let left_ms = self.since.plus_ms(self.pause_ms).millis().saturating_sub(now.millis());
-        self.since = now;
-        self.pause_ms = self.first_ms.min(left_ms);
-    }
-}
 
 /// The task's state.
 #[derive(Debug)]
@@ -98,6 +66,10 @@ pub struct ValidatorDiscovery {
     seeking: Pauses,
     refresh_at: Time,
     saved: Vec<KnownPeer>,
+    /// Whether this node's key was a validator at the last tick.
+    was_member: bool,
+    /// For each validator, the date of the last announcement whose addresses the peer manager has got.
+    suggested: HashMap<PublicKey, u64>,
 }
 
 /// Events that [`ValidatorDiscovery`] reacts to.
@@ -140,6 +112,8 @@ impl ValidatorDiscovery {
             seeking: DIALLING,
             refresh_at: Time(0),
             saved: Vec::new(),
+            was_member: false,
+            suggested: HashMap::new(),
         }
     }
 
@@ -152,11 +126,17 @@ impl ValidatorDiscovery {
             tokio::select! {
                 () = stop.cancelled() => break,
                 announcement = events.announcements.recv() => match announcement {
-                    Some((id, announcement)) => self.validate(id, &announcement),
+                    Some((id, announcement)) => {
+                        self.validate(id, &announcement);
+                        // Not for each one, since a part of the validators would look like a small network.
+                        if events.announcements.is_empty() {
+                            self.suggest_validators();
+                        }
+                    }
                     None => break,
                 },
                 arrival = events.arrivals.changed() => match arrival {
-                    Ok(()) => self.announcing.restart(self.clock.now()),
+                    Ok(()) => self.on_arrival(),
                     Err(_) => break,
                 },
                 _ = tick.tick() => self.tick().await,
@@ -165,7 +145,18 @@ impl ValidatorDiscovery {
         self.save().await;
     }
 
+    /// Announces this node to all, unless the swarm gives the announcement to the new peer alone (N-34).
+    fn on_arrival(&mut self) {
+        if self.view.swarm.greetings.take_need_for_gossip() || !self.view.swarm.peer_control.is_open() {
+            self.announcing.restart(self.clock.now());
+        }
+    }
+
     fn validate(&mut self, id: GossipId, announcement: &Announcement) {
+        let was_stored = id == STORED_ANNOUNCEMENT;
+        if was_stored && self.view.validator == Some(announcement.validator) {
+            return; // it may be from this node, or from the machine that the validator has left
+        }
         self.own_key.check(&self.view, announcement, date().millis());
         let verdict = self.directory.accept(announcement, date().millis());
         // Only an announcement that is not older than the known one shows its signer's clock.
@@ -173,12 +164,13 @@ impl ValidatorDiscovery {
         let is_new = verdict == Verdict::Accept || time_ms > date().millis();
         // One that waited behind a long answer would make this clock seem ahead.
         let may_be_late =
-            time_ms < date().millis() && self.view.swarm.transfers.is_receiving(std::time::Instant::now());
+            was_stored || (time_ms < date().millis() && self.view.swarm.transfers.is_receiving(Instant::now()));
         if is_new && !may_be_late && self.view.state.load().is_validator(&validator) {
             self.dates.note(validator, time_ms, self.clock.now(), self.clock.date_offset_ms());
         }
         let entry = self.view.masternodes.get(&validator).map(|entry| entry.clone());
         if let Some(entry) = entry.filter(|_| verdict == Verdict::Accept) {
+            self.view.swarm.greetings.store(validator, encode(announcement), Instant::now());
             self.on_running(&entry);
         }
         self.command(Command::Verdict(id, verdict));
@@ -219,12 +211,23 @@ impl ValidatorDiscovery {
             self.announcing.restart(now);
             self.dates.note_jump(now, self.clock.date_offset_ms());
         }
+        let is_member = self.is_member();
+        if is_member && !self.was_member {
+            self.announcing.restart(now); // peers have not forwarded its announcements so far (N-33)
+        }
+        self.was_member = is_member;
+        self.view.swarm.reception.set_tip(self.view.state.load().height.0, self.lacks_blocks());
         self.follow_addresses(now);
+        // Signed anew each time, since new peers check their clocks against it.
+        let greeting = self.key.as_ref().filter(|_| is_member).map(|key| encode(&self.sign(key)));
+        self.view.swarm.greetings.set_own(greeting);
         self.announce(now);
         self.dial_missing(now);
         if now >= self.refresh_at {
             self.refresh_at = now.plus_ms(REFRESH_MS);
             self.directory.renew_nodes();
+            self.suggest_validators();
+            self.view.swarm.greetings.expire(Instant::now());
             self.compare_dates();
             crate::status::upgrade::refresh(&self.view, date().millis());
             self.save().await;
@@ -244,8 +247,7 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Announces this validator's addresses, more often after startup and when peers
-    /// connect (N-34).
+    /// Announces this validator's addresses, more often after startup and after a change (N-34).
     fn announce(&mut self, now: Time) {
         let Some(key) = &self.key else { return };
         let validators = self.view.state.load().validators.len() as u64;
@@ -256,15 +258,17 @@ impl ValidatorDiscovery {
         if !self.directory.peers().is_empty() {
             self.announced_at = now;
         }
-        let addresses = self.own_addresses();
-        let bytes = addresses.iter().map(Multiaddr::to_vec).collect();
-        let now_ms = date().millis();
-        self.own_key.note_signed(now_ms);
-        let announcement =
-            Announcement::sign(self.view.peer_id.to_bytes(), bytes, now_ms, key, &self.view.genesis_hash);
-        let entry = MasternodeEntry { peer: self.view.peer_id, addresses, announced_ms: now_ms };
+        let announcement = self.sign(key);
+        let announced_ms = announcement.time_ms;
+        self.own_key.note_signed(announced_ms);
+        let entry = MasternodeEntry { peer: self.view.peer_id, addresses: self.own_addresses(), announced_ms };
         self.view.masternodes.insert(key.public(), entry);
         self.command(Command::Publish(Topic::Masternodes, encode(&announcement)));
+    }
+
+    fn sign(&self, key: &SecretKey) -> Announcement {
+        let addresses = self.own_addresses().iter().map(Multiaddr::to_vec).collect();
+        Announcement::sign(self.view.peer_id.to_bytes(), addresses, date().millis(), key, &self.view.genesis_hash)
     }
 
     fn own_addresses(&self) -> Vec<Multiaddr> {
@@ -296,23 +300,39 @@ impl ValidatorDiscovery {
         self.view.swarm.local_addresses.load().believed(peer, addresses, None)
     }
 
+    /// Gives the peer manager of a follower the addresses of new announcements. It chooses whom to dial (N-18).
+    fn suggest_validators(&mut self) {
+        if self.is_member() {
+            return;
+        }
+        let state = self.view.state.load();
+        self.suggested.retain(|key, _| state.is_validator(key));
+        let news =
+            self.view.masternodes.iter().filter(|entry| self.suggested.get(entry.key()) != Some(&entry.announced_ms));
+        let (dates, nodes): (Vec<_>, Vec<_>) = news
+            .filter(|entry| state.is_validator(entry.key()))
+            .map(|entry| {
+                ((*entry.key(), entry.announced_ms), (entry.peer, self.believed(entry.peer, entry.addresses.clone())))
+            })
+            .unzip();
+        if !nodes.is_empty() && self.view.swarm.peer_control.suggest(nodes) {
+            self.suggested.extend(dates);
+        }
+    }
+
     /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time
     /// while it gets no new blocks.
     fn dial_missing(&mut self, now: Time) {
-        if self.key.is_none() {
+        if !self.is_member() {
             return self.dial_one(now);
         }
         let missing = self.directory.missing();
-        // A full node hangs up on a key that is no validator yet, so a short connection resets nothing (N-19).
-        let is_member = self.is_member();
-        let may_be_visit = |pauses: &Pauses| !is_member && now < pauses.since.plus_ms(2 * VISIT_MS);
-        self.dialling.retain(|peer, pauses| may_be_visit(pauses) || missing.iter().any(|(other, _)| other == peer));
+        self.dialling.retain(|peer, _| missing.iter().any(|(other, _)| other == peer));
         self.circuits_heard.retain(|peer, _| self.dialling.contains_key(peer));
         if missing.is_empty() {
             return;
         }
-        let is_urgent = !self.directory.has_quorum() && (is_member || self.lacks_blocks());
-        let pause_ms_max = if is_urgent { DIAL_WITHOUT_QUORUM_MAX_MS } else { DIAL_MAX_MS };
+        let pause_ms_max = if self.directory.has_quorum() { DIAL_MAX_MS } else { DIAL_WITHOUT_QUORUM_MAX_MS };
         for (peer, addresses) in missing {
             let pauses = self.dialling.entry(peer).or_insert(DIALLING);
             if pauses.is_due(now, pause_ms_max) {
@@ -334,13 +354,12 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Dials each peer in the known peers file once. The network layer maintains the connections
-    /// that succeed.
+    /// Dials each peer in the known peers file, or lets the peer manager of a follower choose among them.
     async fn dial_known(&mut self) {
         let file = self.file.clone();
         let Ok(known) = tokio::task::spawn_blocking(move || file.read()).await else { return };
-        for (peer, addresses) in &known {
-            if *peer != self.view.peer_id {
+        if self.is_member() || !self.view.swarm.peer_control.suggest(known.clone()) {
+            for (peer, addresses) in known.iter().filter(|(peer, _)| *peer != self.view.peer_id) {
                 self.command(Command::Dial(*peer, addresses.clone()));
             }
         }
@@ -403,31 +422,5 @@ mod tests {
     #[test]
     fn n_34_validators_of_a_large_set_announce_less_often() {
         assert_eq!([4, 50].map(announcements), [40, 4]);
-    }
-
-    #[test]
-    fn n_34_n_35_pauses_double_up_to_their_limit_and_begin_anew() {
-        let mut pauses = Pauses::new(10, 30);
-        let mut now = Time(0);
-        let mut seen = Vec::new();
-        for _ in 0..4 {
-            assert!(pauses.is_due(now, 30));
-            assert!(!pauses.is_due(now, 30));
-            seen.push(pauses.pause_ms);
-            now = now.plus_ms(pauses.pause_ms);
-        }
-        assert_eq!(seen, [10, 20, 30, 30]);
-        assert!(pauses.is_due(now, 30));
-        pauses.restart(now);
-        assert!(!pauses.is_due(now.plus_ms(9), 30));
-        assert!(pauses.is_due(now.plus_ms(10), 30));
-    }
-
-    #[test]
-    fn n_35_a_long_pause_ends_early_when_the_limit_falls() {
-        let mut pauses = Pauses::new(1_000, 1_000);
-        assert!(pauses.is_due(Time(0), 1_000));
-        assert!(!pauses.is_due(Time(0).plus_ms(200), 1_000));
-        assert!(pauses.is_due(Time(0).plus_ms(200), 200));
     }
 }

@@ -4,6 +4,7 @@ mod directory;
 mod discovery;
 mod known_peers;
 mod own_key;
+mod pauses;
 
 pub use directory::Directory;
 pub use discovery::{DiscoveryEvents, ValidatorDiscovery};

@@ -163,6 +163,11 @@ impl Gauges {
             "direction",
             directions,
         )?;
+        let position = self.view.swarm.position.load();
+        let about = "Further inbound peers that this node has places for; 0 means that it is full";
+        families.gauge(&Family::new("peer_places_free", about), Some(position.free_places))?;
+        let about = "Inbound peers that were evicted or referred onward for lack of a place";
+        families.counter(&Family::new("peers_turned_away", about), position.turned_away)?;
         let about = "Connected peers, by reported version";
         families.gauges(&Family::new("peer_versions", about), "version", versions(&peers))?;
         let pings = peers.iter().filter_map(|peer| peer.ping_us);

@@ -34,7 +34,7 @@ pub struct NetworkConfig {
     pub discovery: bool,
     /// Duration of an automatic ban.
     pub ban: Duration,
-    /// Maximum number of connected non-validator peers (N-19).
+    /// Maximum number of inbound peers besides validators (N-19).
     pub peers_max: usize,
     /// Validator nodes, kept up to date by the caller. They do not count towards the peer
     /// limit (N-19).
@@ -93,6 +93,8 @@ pub(crate) struct Extras {
     pub(crate) is_id_in_use: Arc<AtomicBool>,
     /// The encoded description for newcomers (N-44).
     pub(crate) description: Arc<[u8]>,
+    /// The time between blocks, in which a relay may have nothing to send.
+    pub(crate) block_interval: Duration,
     pub(crate) handles: SwarmHandles,
 }
 
@@ -109,6 +111,9 @@ pub(crate) struct SwarmHandles {
     pub(crate) dropped_votes: super::gossip::DroppedVotes,
     /// The operator's orders for the swarm: add, drop and ban peers.
     pub(crate) peer_control: PeerControl,
+    pub(crate) position: Arc<ArcSwap<super::Position>>,
+    pub(crate) reception: Arc<super::peers::Reception>,
+    pub(crate) greetings: super::gossip::Greetings,
 }
 
 /// An error from starting the network.

@@ -18,7 +18,8 @@
 //!
 //! - **Votes bypass the mesh** (`SPEC.md` N-36). Validators are connected to each other, so each sends its
 //!   votes to all its peers, and nobody forwards them. With 100 validators, forwarding would cost six
-//!   times the bytes. A node that lacks a connection asks two peers to relay.
+//!   times the bytes. A node that lacks a connection asks two peers to relay. In a large network that is
+//!   every follower, which then takes all other gossip from these two as well, and leaves the mesh.
 //! - **Payments go one hop where all nodes are connected** (N-43). Gossipsub cannot forward to a part of its
 //!   mesh, so a node with one old or distant peer forwards to all of it.
 //! - **Short ids compress votes** (N-37). They refer to earlier votes, not to the pool, so the engine never
@@ -38,12 +39,13 @@
 //! |---|---|
 //! | `transport` | TCP, QUIC and DNS, with their limits |
 //! | `address_book` | which addresses are announced, believed, dialled and forgotten |
-//! | `peers` | connections, limits, penalties and bans, and the operator's changes to them |
+//! | `peers` | the choice of peers and relays, limits, penalties and bans, and the operator's changes to them |
+//! | `kademlia`, `dial_back` | the search for peers, among those that a dial has reached |
 //! | `circuits` | relays for validators that cannot be dialled, and the probes that show it |
 //! | `gossip` | Gossipsub: transactions, proposals, announcements and votes |
 //! | `requests` | request-response: sampling queries, blocks and snapshots |
 //! | `description` | the network's description for newcomers |
-//! | `identify`, `protocols`, `on_demand`, `cached_upgrade` | libp2p's behaviours, including Kademlia and ping, and wrappers that make their polls cheaper |
+//! | `identify`, `protocols`, `on_demand`, `cached_upgrade` | libp2p's behaviours, including ping, and wrappers that make their polls cheaper |
 //! | `behaviour` | routes between all of these |
 //!
 //! All of a peer's addresses are dialled at once, TCP with a head start, and the fastest wins.
@@ -56,8 +58,10 @@ mod circuits;
 mod config;
 mod counters;
 mod description;
+mod dial_back;
 mod gossip;
 mod identify;
+mod kademlia;
 mod names;
 mod on_demand;
 mod peers;
@@ -76,13 +80,13 @@ pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::{Extras, SwarmHandles};
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
-pub(crate) use description::{FetchError, fetch_descriptions};
-pub(crate) use gossip::GossipBytes;
+pub(crate) use description::{FetchError, Outcome, fetch_descriptions};
 pub(crate) use gossip::lone_batch;
 pub use gossip::{Bundle, RelayNeeds, ShortIds};
+pub(crate) use gossip::{GossipBytes, STORED_ANNOUNCEMENT};
 pub use names::network_name;
 pub use peers::PeerRules;
-pub(crate) use peers::{Bucket, Listing, PeerControl, PeerError};
+pub(crate) use peers::{Bucket, Listing, PeerControl, PeerError, Position, full_text};
 pub use permit::{Load, Permit};
 pub(crate) use port::{Control, Port};
 pub(crate) use requests::Transfers;

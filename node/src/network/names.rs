@@ -12,6 +12,8 @@ pub(super) const SHORT_VOTES: StreamProtocol = StreamProtocol::new("/timecoin/sh
 pub(super) const DIRECT_PROPOSALS: StreamProtocol = StreamProtocol::new("/timecoin/direct-proposals/1");
 /// Name that a node lists in identify if it sends payments to all that list it (N-43).
 pub(super) const DIRECT_PAYMENTS: StreamProtocol = StreamProtocol::new("/timecoin/direct-payments/1");
+/// Name that a node lists in identify if it reads notes, and tells its state in them (N-46).
+pub(super) const LINK_STATE: StreamProtocol = StreamProtocol::new("/timecoin/link-state/1");
 /// Protocol for the network's description. It lacks the genesis hash, which a newcomer does not know (N-44).
 pub(super) const DESCRIPTION: StreamProtocol = StreamProtocol::new("/timecoin/description/1");
 

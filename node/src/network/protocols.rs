@@ -8,15 +8,14 @@ use super::config::{Extras, NetworkConfig, NetworkError};
 use super::description::{Descriptions, descriptions};
 use super::gossip::{Channel, Gossipsub, gossipsub};
 use super::identify::Identify;
-use super::names::kademlia_protocol;
+use super::kademlia::Kademlia;
 use super::on_demand::OnDemand;
 use super::peers::Gate;
 use super::requests::{RequestResponse, request_response};
-use crate::bounds::{ADDRESSES_PER_PEER_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS};
-use libp2p::kad::store::MemoryStore;
+use crate::bounds::{PING_INTERVAL_MS, PING_TIMEOUT_MS};
+use libp2p::ping;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{Multiaddr, PeerId, kad, ping};
 use libp2p_allow_block_list as block_list;
 use std::time::Duration;
 
@@ -35,7 +34,7 @@ pub struct Protocols {
 /// The protocols that are idle most of the time. Each ping also polls the others.
 #[derive(NetworkBehaviour)]
 pub struct BackgroundProtocols {
-    pub(super) kademlia: kad::Behaviour<MemoryStore>,
+    pub(super) kademlia: Kademlia,
     pub(super) identify: Identify,
     pub(super) ping: ping::Behaviour,
     pub(super) descriptions: Descriptions,
@@ -48,7 +47,7 @@ impl Protocols {
     /// Sets up the protocols from `config`, with a closed gate.
     pub(super) fn new(config: &NetworkConfig, extras: &Extras) -> Result<Self, NetworkError> {
         let background = BackgroundProtocols {
-            kademlia: kademlia(config),
+            kademlia: Kademlia::new(config),
             identify: Identify::new(config),
             ping: ping::Behaviour::new(
                 ping::Config::new()
@@ -67,52 +66,5 @@ impl Protocols {
             requests: request_response(config),
             background: OnDemand::new(background),
         })
-    }
-
-    /// Replaces the addresses of a peer in the routing table, which has no limit of its own (N-18).
-    pub(super) fn set_addresses<'a>(&mut self, peer: &PeerId, addresses: impl Iterator<Item = &'a Multiaddr>) {
-        let kademlia = &mut self.background.change().kademlia;
-        kademlia.remove_peer(peer);
-        for address in addresses.take(ADDRESSES_PER_PEER_MAX) {
-            kademlia.add_address(peer, address.clone());
-        }
-    }
-}
-
-/// Sets up Kademlia for peer discovery only. It stores no records, and its table holds only
-/// identified nodes of this network.
-fn kademlia(config: &NetworkConfig) -> kad::Behaviour<MemoryStore> {
-    let peer_id = PeerId::from(config.keypair.public());
-    let mut settings = kad::Config::new(kademlia_protocol(&config.genesis_hash));
-    settings
-        .set_kbucket_inserts(kad::BucketInserts::Manual)
-        .set_record_filtering(kad::StoreInserts::FilterBoth)
-        .set_caching(kad::Caching::Disabled)
-        .set_query_timeout(Duration::from_secs(10))
-        .set_periodic_bootstrap_interval(config.discovery.then_some(Duration::from_secs(300)));
-    let mut behaviour = kad::Behaviour::with_config(peer_id, MemoryStore::new(peer_id), settings);
-    // Automatic mode waits for a confirmed external address, which few nodes ever have.
-    behaviour.set_mode(Some(kad::Mode::Server));
-    behaviour
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use libp2p::identity::Keypair;
-    use timecoin_protocol::hash::GenesisHash;
-
-    /// The routing table kept every address that a peer ever claimed, and the node dialled them
-    /// all.
-    #[tokio::test]
-    async fn new_addresses_of_a_peer_replace_the_old_ones_n_18() {
-        let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
-        let (mut behaviour, peer) = (Protocols::new(&config, &Extras::default()).unwrap(), PeerId::random());
-        let claimed: Vec<Multiaddr> =
-            (1..=100).map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()).collect();
-        claimed.chunks(10).for_each(|some| behaviour.set_addresses(&peer, some.iter()));
-        let kept = behaviour.background.change().kademlia.remove_peer(&peer).unwrap().node.value;
-        assert_eq!(kept.len(), ADDRESSES_PER_PEER_MAX);
-        assert_eq!(*kept.first(), claimed[90].clone().with_p2p(peer).unwrap());
     }
 }

@@ -52,6 +52,7 @@ impl Wiring {
             optional_listen: builder.optional_listen.clone(),
             reserved,
             is_reserved_only,
+            block_interval: std::time::Duration::from_millis(options.genesis.params.block_interval_ms),
             ..Extras::default()
         };
         let wallet = description.wallet.clone().map(OnceLock::from).unwrap_or_default();

@@ -1,5 +1,6 @@
 //! The voting weight that is online, as seen by this node. Finality needs more than two thirds.
 
+use crate::bounds::ANNOUNCEMENT_FRESH_MS;
 use crate::clock::{date, date_text, span_text};
 use crate::config::WatchedValidator;
 use crate::view::{View, real_weight};
@@ -34,6 +35,11 @@ impl Heard {
         Self::among(&view.state.load().validators, online(view))
     }
 
+    /// Counts like [`Self::of`], but takes no announcement as a sign of life, since it does not show that votes arrive.
+    pub(crate) fn directly(view: &View) -> Self {
+        Self::among(&view.state.load().validators, audible(view))
+    }
+
     fn among(validators: &ValidatorSet, is_online: impl Fn(&PublicKey) -> bool) -> Self {
         let (heard, mut missing): (Vec<&Validator>, Vec<&Validator>) =
             validators.members().iter().partition(|member| is_online(&member.key));
@@ -57,11 +63,30 @@ impl Heard {
     }
 }
 
+/// Returns a test of whether the node of a key runs.
+///
+/// A follower of many validators is connected to few. It sees the others by their votes or, while they have nothing to
+/// vote on, by the announcements that they have made since.
+pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
+    let state = view.state.load_full();
+    let now_ms = date().millis();
+    let is_distant = view.swarm.position.load().is_distant;
+    let is_idle = !view.is_block_new(&state, now_ms);
+    let fresh_ms = now_ms.saturating_sub(ANNOUNCEMENT_FRESH_MS);
+    let idle_ms = if state.height.0 == 0 { 0 } else { state.time_ms.saturating_add(view.new_block_age_ms_max()) };
+    let is_audible = audible(view);
+    move |key| {
+        let is_announced = |since_ms: u64| view.masternodes.get(key).is_some_and(|node| node.announced_ms > since_ms);
+        let has_no_duty = || state.validators.index_of(key).is_none() || (is_idle && is_announced(idle_ms));
+        is_audible(key) || (is_distant && is_announced(fresh_ms) && has_no_duty())
+    }
+}
+
 /// Returns a test of whether the node of a key is this one, is connected, or has voted recently.
 ///
 /// Both signals are needed. No new votes are signed while the chain is halted, and a follower
 /// connects to only a few validators and gets the other votes through relays.
-pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
+fn audible(view: &View) -> impl Fn(&PublicKey) -> bool {
     let time_limit = SILENCE + Duration::from_millis(pause_ms(view));
     let is_connected = connected(view);
     move |key| view.heard.get(key).is_some_and(|at| at.elapsed() <= time_limit) || is_connected(key)

@@ -1,5 +1,6 @@
 //! The operator's notice of a later rule set (`SPEC.md` U-4). `node/docs/UPGRADES.md` is the manual.
 
+use super::quorum::unconnected;
 use crate::clock::date_text;
 use crate::network::Listing;
 use crate::view::{Upgrade, View, listed_by};
@@ -48,7 +49,10 @@ fn coming(view: &View, since_ms: u64) -> Option<Upgrade> {
         total_weight: validators.total(),
         ready,
     });
-    let is_serious = |upgrade: &Upgrade| u128::from(upgrade.ready_weight.0) * 3 >= u128::from(upgrade.total_weight.0);
+    // A follower of many validators knows the rules of only those that it is connected to, and takes them as a sample.
+    let unseen = if view.swarm.position.load().is_distant { unconnected(view) } else { Vec::new() };
+    let sample = validators.total().0.saturating_sub(unseen.iter().map(|key| validators.weight_of(key).0).sum());
+    let is_serious = |upgrade: &Upgrade| u128::from(upgrade.ready_weight.0) * 3 >= u128::from(sample);
     upgrades.filter(|upgrade| upgrade.known || is_serious(upgrade)).min_by_key(|upgrade| (upgrade.known, upgrade.set))
 }
 
@@ -64,8 +68,9 @@ pub(crate) fn warning(upgrade: &Upgrade) -> Option<String> {
     };
     let is_due = upgrade.first_date_ms <= upgrade.since_ms;
     let deadline = if is_due { "now".to_owned() } else { format!("before {}", date_text(upgrade.first_date_ms)) };
+    let bound = if percent < 33 { "at least " } else { "" }; // only a sample warns of so little
     Some(format!(
-        "{percent} % of the voting weight is ready for rule set {set}, and this node is not (seen since {}; ready: {}). \
+        "{bound}{percent} % of the voting weight is ready for rule set {set}, and this node is not (seen since {}; ready: {}). \
          {remedy} {deadline}; otherwise this node holds when the rules change",
         date_text(upgrade.since_ms),
         names.join(", "),

@@ -8,10 +8,10 @@ use timecoin_harness::socket::{Socket, body};
 use timecoin_harness::{NetworkDirectory, Node, Ran, block_on, command, http, poll, run, until};
 use timecoin_protocol::amount::UNITS_PER_TIME;
 
-const SHOP: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
+pub const SHOP: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 const NO_BLOCK_MS: u64 = 600_000;
 
-fn start(network: &NetworkDirectory, name: &str, peers: &[&Node], settings: &[&str]) -> Node {
+pub fn start(network: &NetworkDirectory, name: &str, peers: &[&Node], settings: &[&str]) -> Node {
     let mut timed = network.timed(name);
     timed.args(peers.iter().flat_map(|peer| ["--bootstrap", peer.address()]));
     let settings = ["rpc.cookie_file=", "rpc.unsafe_methods=true"].iter().chain(settings);
@@ -23,7 +23,7 @@ fn server(node: &Node) -> SocketAddr {
 }
 
 /// Returns the result of a call, or the `data` of its error.
-fn ask(node: &Node, method: &str, params: Value) -> Value {
+pub fn ask(node: &Node, method: &str, params: Value) -> Value {
     let answer = block_on(http::post(server(node), &body(method, params))).json();
     answer.get("result").unwrap_or(&answer["error"]["data"]).clone()
 }
@@ -33,13 +33,13 @@ fn cli(network: &NetworkDirectory, node: &Node, arguments: &[&str]) -> Ran {
     run(cli.args(["--rpc", node.rpc(), "--mnemonic-file=mnemonic.txt"]).args(arguments).current_dir(network.path("")))
 }
 
-fn pay(network: &NetworkDirectory, node: &Node, amount: &str) -> Value {
+pub fn pay(network: &NetworkDirectory, node: &Node, amount: &str) -> Value {
     cli(network, node, &["--json", "send", SHOP, amount]).ok().json()["txid"].clone()
 }
 
 /// Waits until a node is current, and checks that it vouches for no other balance meanwhile.
 #[track_caller]
-fn vouches_only_for(node: &Node, time: u64) {
+pub fn vouches_only_for(node: &Node, time: u64) {
     until("a current node", || {
         let is_ready = node.is_ready();
         let old_wallets_believe = ask(node, "getblockchaininfo", json!([]))["initialblockdownload"] == false;

@@ -145,6 +145,14 @@ class Node:
         """Returns the line of each health check."""
         return _http(self._health_port, "/healthz?verbose").splitlines()
 
+    def is_ready(self) -> bool:
+        return _http(self._health_port, "/readyz").strip() == "ok"
+
+    def metric(self, series: str) -> float:
+        """Returns the value of a series, which is named with its labels."""
+        samples = (line.rpartition(" ") for line in _http(self._health_port, "/metrics").splitlines())
+        return next(float(value) for name, _, value in samples if name == series)
+
     def is_relayed(self, other: "Node") -> bool:
         """Returns whether this node is connected to another through a relay."""
         return any(peer["peer_id"] == other.id and "/p2p-circuit" in peer["address"] for peer in self.peers())

@@ -169,7 +169,8 @@ impl InitArgs {
             _ if present.is_some() && self.genesis_hash.is_some() => return Ok((present, None)),
             _ if self.bootstrap.is_empty() && self.genesis_hash.is_none() => return Ok((None, None)),
             _ => {
-                let fetched = join::fetch(&self.bootstrap.concat(), self.genesis_hash).await?;
+                let fetched =
+                    join::fetch(&self.bootstrap.concat(), self.genesis_hash, |text| output.warn(text)).await?;
                 fetched.failures.iter().for_each(|failure| output.warn(failure));
                 return Ok((Some(fetched.description.clone()), Some(fetched)));
             }

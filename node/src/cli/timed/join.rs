@@ -2,10 +2,11 @@
 
 use crate::cli::failure::{Failure, NETWORK};
 use crate::config::Description;
-use crate::network::{FetchError, LocalAddresses, fetch_descriptions};
+use crate::network::{FetchError, LocalAddresses, Outcome, fetch_descriptions};
 use futures::future::join_all;
 use libp2p::{Multiaddr, PeerId};
 use std::fmt;
+use std::time::{Duration, Instant};
 use timecoin_client::text::{TEXT_BYTES_MAX, clean_text};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
@@ -13,6 +14,10 @@ use timecoin_protocol::hash::GenesisHash;
 
 /// Maximum number of bootstrap addresses that are taken from a description.
 const DESCRIPTION_PEERS_MAX: usize = 16;
+/// Time for which peers that hang up are asked again.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// First and longest pause between these tries.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(8));
 
 const ALTERNATIVES: &str =
     "Try another peer, or get the genesis file from the network's operators and pass it with --genesis";
@@ -54,8 +59,31 @@ pub(super) fn check_pin(source: &str, genesis: &Genesis, pin: Option<GenesisHash
     )))
 }
 
-/// Asks all `peers` at once.
-pub(super) async fn fetch(peers: &[Multiaddr], pin: Option<GenesisHash>) -> Result<Fetched, Failure> {
+/// Asks all `peers` at once, and again while none answers and one may only be full. Returns the outcomes for each.
+async fn ask_patiently(peers: &[Multiaddr], warn: impl Fn(&str)) -> Vec<Vec<(Multiaddr, Outcome)>> {
+    let began = Instant::now();
+    let mut pause = PAUSES.0;
+    loop {
+        let outcomes = join_all(peers.iter().map(fetch_descriptions)).await;
+        let is_over = began.elapsed() >= PATIENCE || outcomes.iter().flatten().any(|(_, outcome)| outcome.is_ok());
+        let refusal = outcomes.iter().flatten().find(|(_, outcome)| matches!(outcome, Err(FetchError::Refused(_))));
+        let Some((address, Err(refusal))) = refusal.filter(|_| !is_over) else { return outcomes };
+        if pause == PAUSES.0 {
+            warn(&format!("{address}: {refusal}; trying again for a minute"));
+        }
+        // Jitter keeps those who were refused together from returning together.
+        tokio::time::sleep(pause.mul_f64(rand::random_range(0.5..1.5)).min(PATIENCE.saturating_sub(began.elapsed())))
+            .await;
+        pause = (2 * pause).min(PAUSES.1);
+    }
+}
+
+/// Gets the description from `peers`. Calls `warn` if that will take a while.
+pub(super) async fn fetch(
+    peers: &[Multiaddr],
+    pin: Option<GenesisHash>,
+    warn: impl Fn(&str),
+) -> Result<Fetched, Failure> {
     if !(1..=DESCRIPTION_PEERS_MAX).contains(&peers.len()) {
         let count = peers.len();
         let text =
@@ -64,9 +92,10 @@ pub(super) async fn fetch(peers: &[Multiaddr], pin: Option<GenesisHash>) -> Resu
     }
     let (mut answers, mut failures) = (Vec::new(), Vec::new());
     let mut are_unreachable = true;
-    for (given, outcomes) in peers.iter().zip(join_all(peers.iter().map(fetch_descriptions)).await) {
+    for (given, outcomes) in peers.iter().zip(ask_patiently(peers, warn).await) {
         for (address, outcome) in outcomes {
-            are_unreachable &= matches!(outcome, Err(FetchError::Unreachable(_) | FetchError::Silent));
+            are_unreachable &=
+                matches!(outcome, Err(FetchError::Unreachable(_) | FetchError::Refused(_) | FetchError::Silent));
             let read = |(peer, bytes): (PeerId, Vec<u8>)| Ok((peer, usable(given, &bytes)?));
             match outcome.map_err(|error| error.to_string()).and_then(read) {
                 Ok((peer, description)) => answers.push(Answer { address, peer, description }),

@@ -147,7 +147,7 @@ async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<
             "there is no genesis file, and no peer to fetch it from; name one with --bootstrap or TIMED_NETWORK__BOOTSTRAP".to_owned(),
         ));
     }
-    let fetched = join::fetch(&config.bootstrap, pin).await?;
+    let fetched = join::fetch(&config.bootstrap, pin, |text| tracing::warn!("{text}")).await?;
     fetched.failures.iter().for_each(|failure| tracing::warn!("{failure}"));
     let genesis = &fetched.description.file.genesis;
     tracing::info!("fetched {}. {}", join::title(genesis), fetched.trust(pin.is_some()));

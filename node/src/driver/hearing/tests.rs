@@ -15,6 +15,7 @@ struct Follower {
     detector: GapDetector,
     state: ChainState,
     validators: [PeerId; 4],
+    now: Time,
     _directory: tempfile::TempDir,
 }
 
@@ -35,7 +36,7 @@ impl Follower {
             peer
         });
         let detector = GapDetector::new(Arc::new(Directory::new(Arc::new(view))), Arc::default());
-        let mut follower = Self { detector, state: opened.state, validators, _directory: directory };
+        let mut follower = Self { detector, state: opened.state, validators, now: Time(0), _directory: directory };
         follower.connect(&validators);
         assert!(!follower.is_unbroken(), "it had no source before");
         follower
@@ -59,8 +60,13 @@ impl Follower {
         peers.iter().for_each(|peer| self.detector.directory.view().swarm.dropped_votes.note(*peer));
     }
 
+    fn set_feeds(&self, feeds: &[(PeerId, Option<u64>)]) {
+        let position = Position { feeds: feeds.iter().copied().collect(), ..Position::default() };
+        self.detector.directory.view().swarm.position.store(Arc::new(position));
+    }
+
     fn is_unbroken(&mut self) -> bool {
-        self.detector.renew_sources(&self.state)
+        self.detector.renew_sources(self.now, &self.state, false)
     }
 }
 
@@ -86,6 +92,35 @@ fn losing_the_validators_opens_a_gap_although_another_peer_stays() {
     assert!(follower.is_unbroken());
     follower.disconnect(&follower.validators[2..3]);
     assert!(!follower.is_unbroken(), "the last one may be cut off too");
+}
+
+#[test]
+fn breaks_of_both_relays_open_a_gap_unless_they_are_far_apart_p_10() {
+    let mut follower = Follower::new();
+    let [left, right] = [(); 2].map(|()| PeerId::random());
+    follower.connect(&[left, right]);
+    follower.disconnect(&follower.validators[1..]);
+    let mut is_unbroken = |later_ms, [one, other]: [Option<u64>; 2]| {
+        follower.now = follower.now.plus_ms(later_ms);
+        follower.set_feeds(&[(left, one), (right, other), (follower.validators[0], None)]);
+        follower.is_unbroken()
+    };
+    assert!(!is_unbroken(0, [Some(1), Some(2)]));
+    assert!(is_unbroken(0, [Some(3), Some(2)]));
+    assert!(is_unbroken(SOURCE_OVERLAP_MS, [Some(3), Some(4)]));
+    assert!(!is_unbroken(SOURCE_OVERLAP_MS - 1, [Some(5), Some(4)]), "they may have noticed the same outage");
+    assert!(!is_unbroken(SOURCE_OVERLAP_MS, [None, None]), "one validator of four need not vote");
+}
+
+/// Regression test: the new node took over from the dead connection, and the votes in between were lost unnoticed.
+#[test]
+fn validators_that_return_under_new_peer_ids_open_a_gap_p_10() {
+    let mut follower = Follower::new();
+    for mut entry in follower.detector.directory.view().masternodes.iter_mut() {
+        entry.peer = PeerId::random();
+        follower.connect(&[entry.peer]);
+    }
+    assert!(!follower.is_unbroken());
 }
 
 /// Regression test: a node that was connected again before the driver's next turn was current for a moment.

@@ -4,6 +4,8 @@
 //! [`LocalAddresses`] has this node's own addresses. [`AddressBook`] adds those of peers, and schedules
 //! dials with exponential backoff. An unreachable peer never delays another.
 
+mod backoff;
+mod candidates;
 mod kinds;
 mod own;
 
@@ -12,14 +14,13 @@ pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
 pub(crate) use own::{LocalAddresses, Reach};
 
 use super::BootstrapInfo;
-use crate::bounds::{KNOWN_PEERS_MAX, PEERS_WANTED, REDIAL_FIRST_MS, REDIAL_MAX_MS, REDIALS_MAX};
+use crate::bounds::{KNOWN_PEERS_MAX, REDIALS_MAX};
+use backoff::Setback;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// Pause before a node with enough peers dials a full one again, in milliseconds.
-const TURNED_AWAY_PAUSE_MS: u64 = 60_000;
 /// Maximum number of addresses that the operator can add to a running node. Further ones are refused.
 pub(super) const ADDED_ADDRESSES_MAX: usize = 64;
 
@@ -60,13 +61,18 @@ struct Known {
     /// Addresses learned from the peer or from others.
     learned: Vec<Multiaddr>,
     failures: u32,
+    /// Number of connections in a row that ended within seconds.
+    short_stays: u32,
+    setback: Option<Setback>,
+    /// Whether the node has asked for this very peer.
+    is_wanted: bool,
     /// Number of connections in a row on which the peer sent no subscriptions.
     mute_connections: u32,
     /// Address of a connection that stalled early. Its transport is avoided until a dial fails.
     stalled: Option<Multiaddr>,
     /// Whether the peer ended the last direct connection at once, as a hidden node does (N-41).
     hung_up: bool,
-    /// Time of the next dial, or `None` while connected or dialling.
+    /// Time of the next dial, if one is scheduled.
     next_dial: Option<Instant>,
 }
 
@@ -128,13 +134,6 @@ pub(super) struct AddressBook {
     next: Option<Instant>,
 }
 
-/// Returns the capped exponential backoff after `failures`. Jitter of ±25 % keeps two nodes from
-/// redialling in lockstep; `chance` is a random number from 0 to 1.
-fn pause(failures: u32, chance: f64) -> Duration {
-    let doubled = REDIAL_FIRST_MS.saturating_mul(1_u64.checked_shl(failures.min(16)).unwrap_or(u64::MAX));
-    Duration::from_millis(doubled.min(REDIAL_MAX_MS)).mul_f64(0.75 + chance / 2.0)
-}
-
 /// Returns the earlier of two moments, where either may be missing.
 fn earlier(left: Option<Instant>, right: Option<Instant>) -> Option<Instant> {
     left.into_iter().chain(right).min()
@@ -183,11 +182,7 @@ impl AddressBook {
 
     /// Returns the addresses that were [added](Self::add), each with its peer.
     pub(super) fn added(&self) -> impl Iterator<Item = (PeerId, &Multiaddr)> {
-        let peers = self.known.iter().filter_map(|(target, known)| match target {
-            Target::Peer(peer) => Some((*peer, known)),
-            Target::Address(_) => None,
-        });
-        peers.flat_map(|(peer, known)| {
+        self.peers().flat_map(|(peer, known)| {
             known.given.iter().filter(|given| given.is_added).map(move |given| (peer, &given.address))
         })
     }
@@ -273,14 +268,27 @@ impl AddressBook {
     /// Schedules a prompt redial of a disconnected peer.
     pub(super) fn lost(&mut self, peer: PeerId, now: Instant, chance: f64) {
         if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
-            known.next_dial = now.checked_add(pause(0, chance));
+            known.next_dial = Some(known.setback.insert(Setback::loss(known.short_stays, now, chance)).soon);
             self.next = earlier(self.next, known.next_dial);
         }
     }
 
-    /// Schedules a late redial of a peer that has no room, so that newcomers can visit it (N-19).
-    pub(super) fn turned_away(&mut self, peer: PeerId, now: Instant, chance: f64) {
-        self.lost(peer, now + Duration::from_millis(TURNED_AWAY_PAUSE_MS), chance);
+    /// Notes the end of a connection. Only a long one resets the backoff.
+    pub(super) fn stayed(&mut self, peer: &PeerId, is_short: bool) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(*peer)) {
+            known.short_stays = if is_short { known.short_stays.saturating_add(1) } else { 0 };
+        }
+    }
+
+    /// Begins the wait for a peer that has no place for this node, or that this node has left to others.
+    pub(super) fn refused(&mut self, peer: PeerId, is_needy: bool, now: Instant, chance: f64) {
+        let Some(known) = self.known.get_mut(&Target::Peer(peer)) else { return };
+        let setback = *known.setback.insert(Setback::refusal(known.short_stays, now, chance));
+        known.next_dial = None;
+        known.is_wanted = false;
+        // Another peer behind the same name may have a place.
+        let released = known.given.extract_if(.., |given| is_needy && given.is_anonymous).collect();
+        self.schedule_names(released, 0, Some(setback.soon));
     }
 
     /// Records a failed dial. Forgets peers that never answer, unless this node `is_alone`: its own
@@ -292,7 +300,7 @@ impl AddressBook {
         known.stalled = None;
         known.hung_up = false;
         let failures = known.failures;
-        let next_dial = now.checked_add(pause(failures, chance));
+        let next_dial = Some(known.setback.insert(Setback::failure(failures, now, chance)).soon);
         known.next_dial = next_dial;
         self.next = earlier(self.next, next_dial);
         // A name such as `/dnsaddr` may list other peers by now, so it no longer stands for this one.
@@ -302,7 +310,12 @@ impl AddressBook {
         if !known.is_bootstrap() && (has_no_address || !is_alone && failures >= REDIALS_MAX) {
             self.known.remove(target);
         }
-        for given in released {
+        self.schedule_names(released, failures, next_dial);
+    }
+
+    fn schedule_names(&mut self, names: Vec<Given>, failures: u32, next_dial: Option<Instant>) {
+        for given in names {
+            self.next = earlier(self.next, next_dial);
             let name = Target::Address(given.address.clone());
             self.known.insert(name, Known { given: vec![given], failures, next_dial, ..Known::default() });
         }
@@ -361,7 +374,9 @@ impl AddressBook {
 
     /// Records a peer's addresses and schedules a dial as soon as possible.
     pub(super) fn wanted(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
-        self.learn(peer, addresses).next_dial = Some(now);
+        let known = self.learn(peer, addresses);
+        known.next_dial = Some(now);
+        known.is_wanted = true;
         self.next = Some(now);
     }
 
@@ -372,27 +387,17 @@ impl AddressBook {
         }
     }
 
-    /// Schedules dials to idle bootstrap peers, and to all other idle known peers if few are
-    /// connected.
-    pub(super) fn reschedule(&mut self, connected: usize, now: Instant, is_connected: impl Fn(&PeerId) -> bool) {
-        for (target, known) in &mut self.known {
-            let wanted = known.is_bootstrap() || connected < PEERS_WANTED;
-            let absent = match target {
-                Target::Peer(peer) => !is_connected(peer),
-                Target::Address(_) => connected < PEERS_WANTED,
-            };
-            if wanted && absent && known.next_dial.is_none() {
-                known.next_dial = now.checked_add(Duration::from_millis(REDIAL_MAX_MS));
-            }
-            self.next = earlier(self.next, known.next_dial.filter(|_| absent));
-        }
+    /// Has [`due`](Self::due) look again at the dials that it has skipped, since a ban may have ended.
+    pub(super) const fn recheck(&mut self, now: Instant) {
+        self.next = Some(now);
     }
 
-    /// Makes all known peers due at once, after networking is re-enabled.
+    /// Ends all waits, after networking is re-enabled.
     pub(super) fn awake(&mut self, now: Instant) {
         for known in self.known.values_mut() {
             known.failures = 0;
-            known.next_dial = Some(now);
+            known.setback = None;
+            known.next_dial = (known.is_bootstrap() || known.is_wanted).then_some(now);
         }
         self.next = Some(now);
     }

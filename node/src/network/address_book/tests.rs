@@ -1,4 +1,7 @@
+use super::backoff::pause;
 use super::*;
+use crate::bounds::{REDIAL_FIRST_MS, REDIAL_MAX_MS};
+use std::time::Duration;
 
 fn bootstrap(peer: PeerId) -> Vec<Multiaddr> {
     vec![format!("/ip4/127.0.0.1/tcp/4000/p2p/{peer}").parse().unwrap()]
@@ -39,15 +42,17 @@ fn a_lost_peer_is_dialled_again_within_a_fraction_of_a_second() {
 }
 
 #[test]
-fn a_node_that_takes_part_again_dials_everybody_it_knew_at_once() {
+fn a_node_that_takes_part_again_may_dial_everybody_it_knew_at_once() {
     let (peer, other, now) = (PeerId::random(), PeerId::random(), Instant::now());
     let mut book = AddressBook::new(&bootstrap(peer), PeerId::random(), now);
     book.connected(other, vec!["/ip4/127.0.0.1/tcp/4001".parse().unwrap()]);
     book.due(now, |_| false);
     book.failed(&Target::Peer(peer), false, now, 0.5);
+    book.refused(other, false, now, 0.5);
     assert!(book.due(now, |_| false).is_empty());
     book.awake(now);
-    assert_eq!(book.due(now, |_| false).len(), 2);
+    assert_eq!(book.due(now, |_| false).len(), 1);
+    assert!(book.is_rested(&other, false, now));
     assert!(book.due(later(now, 60_000), |_| false).is_empty(), "once");
 }
 

@@ -21,6 +21,9 @@ const DESCRIPTION_MS_MAX: u64 = 20_000;
 /// Delay before a piece is requested again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// Words of the errors with which a handshake ends when a node is at one of its limits (N-19). libp2p passes on only texts.
+const REFUSALS: [&str; 6] = ["reset", "broken pipe", "end of file", "closed", "aborted", "negotiation failed"];
+
 /// The reason why a peer has not delivered a description.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
@@ -28,10 +31,9 @@ pub(crate) enum FetchError {
     Unreachable(String),
     #[error("it offers no description; it runs an earlier release, or is not a TimeCoin node")]
     Unsupported,
-    #[error(
-        "it stayed silent or hung up for {} s; it may be overloaded, or accept only its reserved peers",
-        DESCRIPTION_PIECE_MS_MAX / 1_000
-    )]
+    #[error("it hangs up ({0}); it may be full, or accept only its reserved peers")]
+    Refused(String),
+    #[error("it stayed silent for {} s; it may be overloaded", DESCRIPTION_PIECE_MS_MAX / 1_000)]
     Silent,
     #[error("its description did not arrive within {} s", DESCRIPTION_MS_MAX / 1_000)]
     Slow,
@@ -45,7 +47,11 @@ impl From<DialError> for FetchError {
     fn from(error: DialError) -> Self {
         let reason = dial_errors::reasons(&error, &[]).pop().map_or_else(|| error.to_string(), |(_, reason)| reason);
         // A QUIC peer chooses the text with which it closes.
-        Self::Unreachable(reason.replace(|letter: char| !letter.is_ascii_graphic(), " "))
+        let reason = reason.replace(|letter: char| !letter.is_ascii_graphic(), " ");
+        // Other errors may quote a host name, in which the same words mean nothing.
+        let words = format!(" {} ", reason.to_lowercase().trim_end_matches('.'));
+        let is_refusal = REFUSALS.iter().any(|refusal| words.contains(&format!(" {refusal} ")));
+        if is_refusal { Self::Refused(reason) } else { Self::Unreachable(reason) }
     }
 }
 
@@ -86,6 +92,7 @@ async fn fetch_description(address: &Multiaddr) -> Outcome {
         asked: HashMap::new(),
         asked_max: 1,
         ask_at: dialled_at,
+        has_hung_up: false,
     };
     let whole = timeout(whole_time, source.whole(piece_time)).await;
     Ok((peer, whole.map_err(|_| FetchError::Slow)??))
@@ -116,6 +123,7 @@ struct Source {
     asked_max: usize,
     /// Earliest time of the next request.
     ask_at: Instant,
+    has_hung_up: bool,
 }
 
 impl Source {
@@ -123,7 +131,10 @@ impl Source {
         let mut whole = Vec::new();
         while !self.wanted.is_empty() || !self.asked.is_empty() {
             let piece = timeout(piece_time, self.piece()).await;
-            let (offset, Piece { total, bytes }) = piece.map_err(|_| FetchError::Silent)??;
+            let silence = |_| {
+                if self.has_hung_up { FetchError::Refused("before its answer".to_owned()) } else { FetchError::Silent }
+            };
+            let (offset, Piece { total, bytes }) = piece.map_err(silence)??;
             if total > DESCRIPTION_BYTES_MAX {
                 return Err(FetchError::TooLong);
             }
@@ -149,6 +160,7 @@ impl Source {
                     continue;
                 }
             };
+            self.has_hung_up |= matches!(event, SwarmEvent::ConnectionClosed { .. });
             let SwarmEvent::Behaviour(event) = event else { continue };
             match event {
                 Event::Message { message: Message::Response { request_id, response }, .. } => {

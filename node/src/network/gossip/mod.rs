@@ -5,31 +5,32 @@ mod bundle;
 mod bytes;
 mod direct;
 mod dropped;
+mod notes;
 mod relay;
 mod setup;
 mod short_ids;
-mod takers;
 mod verdicts;
 mod votes;
 
 pub use bundle::Bundle;
 pub(crate) use bytes::GossipBytes;
 pub(crate) use dropped::DroppedVotes;
+pub(super) use notes::Note;
+pub(crate) use notes::{Greetings, STORED_ANNOUNCEMENT};
 pub use relay::RelayNeeds;
-pub(super) use setup::{Channel, Gossipsub, gossipsub};
+pub(super) use setup::{Channel, Gossipsub, application_score, gossipsub};
 pub use short_ids::ShortIds;
 pub(crate) use short_ids::lone_batch;
 
 use super::config::{NetworkConfig, SwarmHandles};
 use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
-use super::peers::PeerManager;
+use super::peers::{Action, PeerManager};
 use super::{Counters, Event, GossipId};
 use direct::{DirectPeers, is_direct};
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
 use libp2p::{PeerId, StreamProtocol};
 use relay::Relay;
 use setup::{publish_to, with_recipients};
-use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::engine::Verdict;
@@ -41,6 +42,7 @@ use votes::{ShortVotes, Unpacked};
 #[derive(Debug)]
 pub(super) struct Gossip {
     pub(super) relay: Relay,
+    pub(super) greetings: Greetings,
     short_votes: ShortVotes,
     direct: DirectPeers,
     /// The latest proposal that all peers of the mesh get from its proposer (N-42).
@@ -55,7 +57,8 @@ pub(super) struct Gossip {
 impl Gossip {
     pub(super) fn new(config: &NetworkConfig, counters: Counters, handles: &SwarmHandles) -> Self {
         Self {
-            relay: Relay::new(&config.keypair.public().to_peer_id(), Arc::clone(&config.relay_needs)),
+            relay: Relay::new(&config.keypair.public().to_peer_id()),
+            greetings: handles.greetings.clone(),
             short_votes: ShortVotes::default(),
             direct: DirectPeers::default(),
             delivered: None,
@@ -88,16 +91,17 @@ impl Gossip {
             self.counters.publish_failed.inc();
             return;
         };
+        let validators = manager.validators.load();
+        let is_empty_proposal = topic == Topic::Blocks && is_direct(&bytes);
+        let are_first_payments = topic == Topic::Transactions && manager.is_validating();
+        let is_recipient = |peer: &PeerId| {
+            (is_empty_proposal && self.direct.contains(peer))
+                || (are_first_payments && self.direct.gets_payments(peer, &validators))
+                || manager.passes_gossip(peer, None)
+        };
         let published = match topic {
-            Topic::Votes => self.short_votes.publish(gossipsub, &manager.validators.load(), &name, bytes),
-            Topic::Blocks if is_direct(&bytes) => {
-                publish_to(gossipsub, &name, bytes, |peer| self.direct.contains(peer))
-            }
-            Topic::Transactions if manager.is_validating() => {
-                let validators = manager.validators.load();
-                publish_to(gossipsub, &name, bytes, |peer| self.direct.gets_payments(peer, &validators))
-            }
-            _ => gossipsub.publish(name, bytes),
+            Topic::Votes => self.short_votes.publish(gossipsub, &validators, &name, bytes),
+            _ => publish_to(gossipsub, &name, bytes, is_recipient),
         };
         match published {
             // The network has it already: another node published the same content.
@@ -109,13 +113,30 @@ impl Gossip {
         }
     }
 
+    /// Sends a note to a peer, and returns whether it was queued.
+    pub(super) fn send_note(votes: &mut Gossipsub, peer: PeerId, note: &Note) -> bool {
+        let topic = TopicHash::from_raw(Topic::Votes.name());
+        publish_to(votes, &topic, note.to_message(), |other| *other == peer).is_ok()
+    }
+
     /// Passes the verdict on a message to gossipsub.
-    pub(super) fn on_verdict(&mut self, main: &mut Gossipsub, manager: &PeerManager, id: GossipId, verdict: Verdict) {
+    pub(super) fn on_verdict(
+        &mut self,
+        main: &mut Gossipsub,
+        manager: &mut PeerManager,
+        id: GossipId,
+        verdict: Verdict,
+    ) {
         let has_payments = self.verdicts.has_payments(id);
         let Some(message) = self.verdicts.take(id) else { return };
+        manager.takers.charge(if verdict == Verdict::Accept { message.2 } else { 0 });
         match verdict {
             Verdict::Accept if has_payments => self.forward_payments(main, manager, &message),
             Verdict::Accept if self.delivered == Some(id) => report_verdict(main, &message, Verdict::Ignore),
+            Verdict::Accept => {
+                let is_recipient = |peer: &PeerId| manager.passes_gossip(peer, Some(&message.1));
+                with_recipients(main, is_recipient, |main| report_verdict(main, &message, verdict));
+            }
             verdict => report_verdict(main, &message, verdict),
         }
     }
@@ -125,11 +146,13 @@ impl Gossip {
         let (validators, from) = (manager.validators.load(), &message.1);
         // Peers outside the mesh count too, since an ignored message is not advertised to them.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
-        if is_delivered && !self.relay.is_needed() {
+        if is_delivered && !manager.needs_relays() {
             return report_verdict(main, message, Verdict::Ignore);
         }
         let is_first = manager.is_validating() && !self.direct.sends_payments(from, &validators);
-        let is_recipient = |peer: &PeerId| is_first && self.direct.gets_payments(peer, &validators);
+        let is_recipient = |peer: &PeerId| {
+            (is_first && self.direct.gets_payments(peer, &validators)) || manager.passes_gossip(peer, Some(from))
+        };
         with_recipients(main, is_recipient, |main| report_verdict(main, message, Verdict::Accept));
     }
 
@@ -147,7 +170,7 @@ impl Gossip {
         // Other topics are not subscribed to.
         let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
         self.bytes.count_new(topic, message.data.len());
-        let (now, waiting) = (Instant::now(), (message_id, peer));
+        let (now, waiting) = (Instant::now(), (message_id, peer, message.data.len()));
         let mut permit = None;
         if topic == Topic::Transactions {
             permit = manager.peers.permit_for_transactions(&peer, message.data.len());
@@ -173,7 +196,8 @@ impl Gossip {
         let validators = manager.validators.load();
         let connected = validators.iter().filter(|peer| manager.peers.contains(peer));
         // A node that misses a validator does not know whether that one sends directly.
-        !self.relay.is_needed()
+        !manager.needs_relays()
+            && manager.takers.count() == 0
             && validators.contains(from)
             && self.direct.are_all_reached(connected, main.mesh_peers(&message.topic))
             && is_direct(&message.data)
@@ -201,9 +225,11 @@ impl Gossip {
         None
     }
 
-    fn on_relay_topic(&mut self, manager: &PeerManager, peer: PeerId, topic: &TopicHash, is_subscribed: bool) {
+    fn on_relay_topic(&mut self, manager: &mut PeerManager, peer: PeerId, topic: &TopicHash, is_subscribed: bool) {
         if manager.peers.contains(&peer) {
-            self.relay.set_taker(peer, topic, is_subscribed);
+            if *topic == self.relay.topic {
+                manager.set_taker(peer, is_subscribed, Instant::now());
+            }
             self.direct.note_relay(peer, is_subscribed);
         }
     }
@@ -222,8 +248,11 @@ impl Gossip {
             return None; // no state may outlive the peer
         }
         let bytes = if is_relay_topic(&topic) {
-            self.relay.note_votes(&peer);
+            manager.on_relayed(&peer, Instant::now());
             data
+        } else if let Some(note) = Note::from_message(&data) {
+            on_note(manager, peer, note);
+            return None;
         } else {
             self.unpack(votes, manager, peer, &topic, data)?
         };
@@ -262,15 +291,26 @@ impl Gossip {
 
     /// Forgets a peer whose last connection has closed.
     pub(super) fn forget(&mut self, peer: &PeerId) {
-        self.relay.forget_taker(peer);
         self.short_votes.forget(peer);
         self.direct.forget(peer);
     }
 }
 
+/// Handles a note. Announcements are taken once per connection, since no verdict holds their sender to account.
+fn on_note(manager: &mut PeerManager, peer: PeerId, note: Note) {
+    let (id, announcements) = match note {
+        Note::State(state) => return manager.on_link_state(peer, state, Instant::now()),
+        Note::OwnAnnouncement(own) if manager.takes_greeting(&peer) => (notes::OWN_ANNOUNCEMENT, vec![own]),
+        Note::StoredAnnouncements(stored) if manager.takes_announcements(&peer) => (STORED_ANNOUNCEMENT, stored),
+        Note::OwnAnnouncement(_) | Note::StoredAnnouncements(_) => return,
+    };
+    let report = |bytes| Action::Report(Event::Gossip { id, peer, topic: Topic::Masternodes, bytes });
+    manager.actions.extend(announcements.into_iter().take(notes::STORED_MAX).map(report));
+}
+
 fn on_peer_event(manager: &mut PeerManager, event: &gossipsub::Event) {
     match event {
-        gossipsub::Event::Subscribed { peer_id, .. } => manager.on_subscribed(*peer_id),
+        gossipsub::Event::Subscribed { peer_id, .. } => manager.on_subscribed(*peer_id, Instant::now()),
         // No penalty here: the main gossipsub lowers the score itself, and the one for votes has no scores.
         gossipsub::Event::SlowPeer { peer_id, .. } => {
             tracing::debug!(peer = %peer_id, "a peer reads too slowly and loses gossip");
@@ -280,7 +320,7 @@ fn on_peer_event(manager: &mut PeerManager, event: &gossipsub::Event) {
 }
 
 /// Passes a verdict to gossipsub (N-13).
-fn report_verdict(main: &mut Gossipsub, (message, peer): &Waiting, verdict: Verdict) {
+fn report_verdict(main: &mut Gossipsub, (message, peer, _): &Waiting, verdict: Verdict) {
     let acceptance = match verdict {
         Verdict::Accept => MessageAcceptance::Accept,
         Verdict::Ignore => MessageAcceptance::Ignore,

@@ -1,19 +1,25 @@
-//! Relays votes to peers that are not connected to the voter (`SPEC.md` N-36). Such a peer
-//! subscribes to two relays. No other peer receives extra copies.
+//! Sends relayed votes to the peers that have subscribed to them (`SPEC.md` N-36). No other peer receives extra copies.
+//!
+//! A follower decides a block by its precommits alone. So it gets a *lean* feed, without the prevotes of round 0, and in
+//! fewer messages. Votes for payments are as prompt in both feeds.
 
 use super::bundle::Bundle;
 use super::setup::{Gossipsub, publish_to};
-use super::takers::{Claim, Takers};
-use crate::bounds::{RELAY_INTERVAL_MS, RELAY_SILENCE_MS, RELAYS};
-use crate::network::address_book::subnet;
+use crate::bounds::RELAY_INTERVAL_MS;
 use crate::network::names::relay_topic;
 use crate::network::peers::PeerManager;
 use libp2p::PeerId;
 use libp2p::gossipsub::TopicHash;
-use rand::seq::IteratorRandom;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
+use timecoin_protocol::block::BlockPhase;
+use timecoin_protocol::codec::decode;
+use timecoin_protocol::wire::Vote;
+
+/// Maximum batching delay for the block votes of a lean feed. The headers of a message are larger than a vote.
+const LEAN_INTERVAL: Duration = Duration::from_millis(50);
+/// Size above which an encoded vote is no block vote, in bytes.
+const BLOCK_VOTE_BYTES_MAX: usize = 160;
 
 /// Demand for relayed votes, shared between the network and the rest of the node.
 #[derive(Debug, Default)]
@@ -30,6 +36,10 @@ impl RelayNeeds {
         self.own.store(needs, Ordering::Relaxed);
     }
 
+    pub(in crate::network) fn is_needed(&self) -> bool {
+        self.own.load(Ordering::Relaxed)
+    }
+
     /// Sets the number of peers that use this node as a relay.
     pub fn set_takers(&self, takers: usize) {
         self.takers.store(takers, Ordering::Relaxed);
@@ -42,145 +52,116 @@ impl RelayNeeds {
     }
 }
 
-/// A peer that relays votes to this node.
-#[derive(Clone, Copy, Debug)]
-struct Giver {
-    peer: PeerId,
-    /// Time of its last votes, or of its selection.
-    last: Instant,
+/// The votes that wait for one kind of subscriber.
+#[derive(Debug, Default)]
+struct Feed {
+    is_lean: bool,
+    waiting: Bundle,
+    sent_at: Option<Instant>,
+    /// Time at which the waiting votes are due, if there are any.
+    deadline: Option<Instant>,
 }
 
-/// Relay state in both directions.
+impl Feed {
+    fn serves(&self, manager: &PeerManager, peer: &PeerId) -> bool {
+        let is_lean = || manager.peers.peer(peer).and_then(|peer| peer.state).is_some_and(|state| state.is_lean);
+        manager.takers.is_served(peer) && is_lean() == self.is_lean
+    }
+
+    /// Returns the time after the last message at which a vote is due, or `None` if this feed leaves it out.
+    fn interval(&self, vote: &[u8]) -> Option<Duration> {
+        match self.is_lean.then(|| decode(vote, BLOCK_VOTE_BYTES_MAX)) {
+            Some(Ok(Vote::Block(vote))) if vote.phase == BlockPhase::Prevote && vote.round.0 == 0 => None,
+            Some(Ok(Vote::Block(_))) => Some(LEAN_INTERVAL),
+            _ => Some(Duration::from_millis(RELAY_INTERVAL_MS)),
+        }
+    }
+
+    /// Adds votes, and returns the messages that are full or due.
+    fn add(&mut self, votes: &[Vec<u8>], now: Instant) -> Vec<Vec<u8>> {
+        let mut messages = Vec::new();
+        for vote in votes {
+            let Some(interval) = self.interval(vote) else { continue };
+            let due = self.sent_at.map_or(now, |at| at + interval);
+            self.deadline = Some(self.deadline.map_or(due, |deadline| deadline.min(due)));
+            messages.extend(self.waiting.add(vote.clone()));
+        }
+        if self.deadline.take_if(|at| *at <= now).is_some() {
+            self.sent_at = Some(now);
+            messages.extend(self.waiting.take());
+        }
+        messages
+    }
+}
+
+/// The sending side of a relay.
 #[derive(Debug)]
 pub(in crate::network) struct Relay {
     /// This node's relay topic.
-    topic: TopicHash,
-    needs: Arc<RelayNeeds>,
-    waiting: Bundle,
-    /// Earliest time to send the next bundle.
-    free_at: Option<Instant>,
-    /// Peers that want votes from this node.
-    takers: Takers,
-    /// Peers that relay votes to this node.
-    givers: Vec<Giver>,
+    pub(super) topic: TopicHash,
+    feeds: [Feed; 2],
 }
 
 impl Relay {
-    pub(super) fn new(own: &PeerId, needs: Arc<RelayNeeds>) -> Self {
-        let topic = relay_topic(own).hash();
-        Self { topic, needs, waiting: Bundle::default(), free_at: None, takers: Takers::default(), givers: Vec::new() }
+    pub(super) fn new(own: &PeerId) -> Self {
+        Self { topic: relay_topic(own).hash(), feeds: [false, true].map(|is_lean| Feed { is_lean, ..Feed::default() }) }
     }
 
-    /// Returns the time at which the waiting votes are due, if there are any.
+    /// Returns the time at which waiting votes are due, if there are any.
     pub(in crate::network) fn deadline(&self) -> Option<Instant> {
-        self.free_at.filter(|_| !self.waiting.is_empty())
+        self.feeds.iter().filter_map(|feed| feed.deadline).min()
     }
 
-    /// Returns whether this node lacks a connection to an active validator.
-    pub(super) fn is_needed(&self) -> bool {
-        self.needs.own.load(Ordering::Relaxed)
-    }
-
-    /// Records that a relay has delivered votes.
-    pub(super) fn note_votes(&mut self, peer: &PeerId) {
-        if let Some(giver) = self.givers.iter_mut().find(|giver| giver.peer == *peer) {
-            giver.last = Instant::now();
-        }
-    }
-
-    /// Adds votes to the next bundle for the peers that want them.
-    pub(in crate::network) fn add(&mut self, gossipsub: &mut Gossipsub, votes: Vec<Vec<u8>>, now: Instant) {
-        self.free_at.get_or_insert(now);
-        for vote in votes {
-            if let Some(full) = self.waiting.add(vote) {
-                self.send(gossipsub, full, now);
-            }
-        }
-        self.send_if_due(gossipsub, now);
-    }
-
-    /// Sends the waiting votes if they are due.
-    pub(in crate::network) fn send_if_due(&mut self, gossipsub: &mut Gossipsub, now: Instant) {
-        if self.deadline().is_some_and(|at| at <= now)
-            && let Some(bundle) = self.waiting.take()
-        {
-            self.send(gossipsub, bundle, now);
-        }
-    }
-
-    fn send(&mut self, gossipsub: &mut Gossipsub, bundle: Vec<u8>, now: Instant) {
-        self.free_at = now.checked_add(Duration::from_millis(RELAY_INTERVAL_MS));
-        // An error means that the last subscriber has just left.
-        let _ = publish_to(gossipsub, &self.topic, bundle, |peer| self.takers.is_served(peer));
-    }
-
-    /// Records that a peer subscribed to or unsubscribed from a relay topic.
-    pub(super) fn set_taker(&mut self, peer: PeerId, topic: &TopicHash, takes: bool) {
-        if *topic != self.topic {
-            return; // another node's relay topic
-        }
-        if takes {
-            self.takers.add(peer);
-            self.needs.set_takers(self.takers.count());
-        } else {
-            self.forget_taker(&peer);
-        }
-    }
-
-    /// Removes a relay subscriber.
-    pub(super) fn forget_taker(&mut self, peer: &PeerId) {
-        self.takers.remove(peer);
-        self.needs.set_takers(self.takers.count());
-    }
-
-    /// Chooses the subscribers that this node serves, and its own relays.
-    pub(in crate::network) fn renew(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, now: Instant) {
-        self.takers.share(|peer| claim(manager, peer));
-        self.renew_givers(gossipsub, manager, now);
-    }
-
-    /// Chooses relays for this node if it needs any, preferring validators. A silent relay is
-    /// replaced by any other peer, since it may have refused us or lack votes itself.
-    fn renew_givers(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, now: Instant) {
-        let needed = if self.is_needed() { RELAYS } else { 0 };
-        let before = self.givers.clone();
-        let silence = Duration::from_millis(RELAY_SILENCE_MS);
-        let is_silent = |giver: &Giver| now.saturating_duration_since(giver.last) >= silence;
-        let givers = &mut self.givers;
-        givers.retain(|giver| manager.peers.takes_part_in_gossip(&giver.peer) && !is_silent(giver));
-        givers.truncate(needed);
-        while givers.len() < needed
-            && let Some(peer) = relay_beside(manager, &before, givers)
-        {
-            givers.push(Giver { peer, last: now });
-        }
-        for giver in before.iter().filter(|giver| !is_among(givers, &giver.peer)) {
-            gossipsub.unsubscribe(&relay_topic(&giver.peer));
-        }
-        for giver in givers.iter().filter(|giver| !is_among(&before, &giver.peer)) {
-            if let Err(error) = gossipsub.subscribe(&relay_topic(&giver.peer)) {
-                tracing::error!(peer = %giver.peer, %error, "cannot request relayed votes from a peer");
+    /// Adds `votes` to the next bundles, and sends those that are due.
+    pub(in crate::network) fn send(
+        &mut self,
+        gossipsub: &mut Gossipsub,
+        manager: &mut PeerManager,
+        votes: &[Vec<u8>],
+        now: Instant,
+    ) {
+        manager.takers.charge(votes.iter().map(Vec::len).sum());
+        for feed in &mut self.feeds {
+            let is_wanted = manager.takers.peers().any(|peer| feed.serves(manager, peer));
+            for message in feed.add(if is_wanted { votes } else { &[] }, now) {
+                // An error means that the last subscriber has just left.
+                let _ = publish_to(gossipsub, &self.topic, message, |peer| feed.serves(manager, peer));
             }
         }
     }
 }
 
-fn claim(manager: &PeerManager, peer: &PeerId) -> Claim {
-    if manager.is_important(peer) {
-        return Claim::Exempt;
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use timecoin_protocol::block::BlockVote;
+    use timecoin_protocol::codec::encode;
+    use timecoin_protocol::hash::BlockHash;
+    use timecoin_protocol::keys::{PublicKey, Signature};
+    use timecoin_protocol::validator::{Epoch, Height, Round};
+
+    fn vote(phase: BlockPhase, round: u32) -> Vec<u8> {
+        encode(&Vote::Block(BlockVote {
+            epoch: Epoch(u64::MAX),
+            height: Height(u64::MAX),
+            round: Round(round),
+            phase,
+            block: Some(BlockHash([1; 32])),
+            voter: PublicKey([2; 32]),
+            signature: Signature([3; 64]),
+        }))
     }
-    Claim::Subnet(manager.peers.peer(peer).and_then(|peer| subnet(&peer.address)))
-}
 
-fn is_among(givers: &[Giver], peer: &PeerId) -> bool {
-    givers.iter().any(|giver| giver.peer == *peer)
-}
-
-/// Picks a random relay that is not in `chosen`. Prefers validators, unless a relay in `before`
-/// was just dropped.
-fn relay_beside(manager: &PeerManager, before: &[Giver], chosen: &[Giver]) -> Option<PeerId> {
-    let free = || manager.peers.gossiping().filter(|peer| !is_among(before, peer) && !is_among(chosen, peer));
-    let is_first_choice = before.len() <= chosen.len();
-    let validator = free().filter(|peer| is_first_choice && manager.is_validator(peer)).choose(&mut rand::rng());
-    validator.or_else(|| free().choose(&mut rand::rng()))
+    #[test]
+    fn a_lean_feed_lacks_only_the_prevotes_of_round_0_and_delays_only_block_votes_n_36() {
+        let now = Instant::now();
+        let votes = [vote(BlockPhase::Prevote, 0), vote(BlockPhase::Precommit, 0), vote(BlockPhase::Prevote, 1)];
+        let [mut whole, mut lean] = Relay::new(&PeerId::random()).feeds;
+        assert_eq!(whole.add(&votes, now), [[vec![3], votes.concat()].concat()]);
+        assert_eq!(lean.add(&votes, now), [[vec![2], votes[1..].concat()].concat()]);
+        assert!(lean.add(&votes, now).is_empty());
+        assert_eq!(lean.deadline, Some(now + LEAN_INTERVAL));
+        lean.add(&[b"any other vote".to_vec()], now);
+        assert_eq!(lean.deadline, Some(now + Duration::from_millis(RELAY_INTERVAL_MS)));
+    }
 }

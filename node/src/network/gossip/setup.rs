@@ -54,6 +54,18 @@ const GOSSIP_HEARTBEATS: usize = 4;
 /// Time for which message ids are remembered, to suppress duplicates.
 const DUPLICATES: Duration = Duration::from_secs(30);
 
+/// Highest score that a peer can earn.
+const TOPIC_SCORE_MAX: f64 = 60.0;
+/// Score below which ids are neither advertised to a peer nor taken from it.
+const GOSSIP_SCORE_MIN: f64 = -100.0;
+
+/// Returns the application's part of a peer's score (N-15). A score is gossipsub's only means to keep a peer out of the
+/// mesh and spare it the lists of ids, while messages still pass in both directions.
+pub(in crate::network) fn application_score(penalty: u32, shares_mesh: bool) -> f64 {
+    let base = if shares_mesh { 0.0 } else { GOSSIP_SCORE_MIN - TOPIC_SCORE_MAX - 1.0 };
+    base - f64::from(penalty)
+}
+
 /// Returns the id of a message (N-12): the first 20 bytes of the hash of topic, a zero byte, and
 /// content.
 fn message_id(message: &Message) -> MessageId {
@@ -156,8 +168,7 @@ fn topic_score() -> TopicScoreParams {
 fn score(topics: &[TopicHash]) -> PeerScoreParams {
     PeerScoreParams {
         topics: topics.iter().map(|topic| (topic.clone(), topic_score())).collect(),
-        topic_score_cap: 60.0,
-        // The application's score is minus the sum of penalties.
+        topic_score_cap: TOPIC_SCORE_MAX,
         app_specific_weight: 1.0,
         // Whole test networks live behind one address.
         ip_colocation_factor_weight: 0.0,
@@ -174,7 +185,7 @@ fn score(topics: &[TopicHash]) -> PeerScoreParams {
 
 fn thresholds() -> PeerScoreThresholds {
     PeerScoreThresholds {
-        gossip_threshold: -100.0,
+        gossip_threshold: GOSSIP_SCORE_MIN,
         publish_threshold: -200.0,
         graylist_threshold: -400.0,
         accept_px_threshold: 1_000.0,

@@ -7,8 +7,8 @@ use libp2p::gossipsub::MessageId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A message, and the peer that it came from.
-pub(super) type Waiting = (MessageId, PeerId);
+/// A message, the peer that it came from, and its size in bytes.
+pub(super) type Waiting = (MessageId, PeerId, usize);
 
 /// Messages awaiting a verdict, by id.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     fn message(name: u64) -> Waiting {
-        (MessageId::new(&name.to_le_bytes()), PeerId::random())
+        (MessageId::new(&name.to_le_bytes()), PeerId::random(), 0)
     }
 
     #[test]

@@ -1,40 +1,92 @@
-//! Peer management: connections, dials, penalties and bans. It has no I/O, and returns [`Action`]s.
+//! Peer management: connections, dials, relays, penalties and bans. It has no I/O, and returns [`Action`]s.
+//!
+//! Thousands of nodes cannot all connect to the validators, and most of them are behind NAT and can take no peers. So, as
+//! in Bitcoin, a node dials few peers and accepts many, and each public node adds far more places than it takes.
+//!
+//! ```text
+//! validators        V ═══ V ═══ V        all connected with each other
+//!                  ╱ ╲   ╱ ╲   ╱ ╲
+//! public nodes    P   P P   P P   P      8 outbound peers, 256 places
+//!                ╱│╲   ╳    ╳    ╱│╲
+//! behind NAT    n n n n n  n n  n n n    8 outbound peers, of which 2 relay
+//! ```
+//!
+//! Events only update the table of peers. A *review* then compares that with what the node wants, within 50 ms:
+//!
+//! | Module | Decides |
+//! |---|---|
+//! | `places` | which inbound peers stay |
+//! | `routing` | which peers are named to newcomers |
+//! | `relays`, `takers` | from whom votes and gossip come, and to whom they go |
+//! | `outbound` | whom to dial, when to search, and which connection is surplus |
+//! | `link_state` | what each peer must know for its own decisions |
+//!
+//! # Invariants
+//!
+//! - No inbound peer displaces an outbound, configured or validator peer, or one of the older half of the places.
+//! - Validators and reserved peers need no place.
+//! - Every dial of a peer that has refused this node waits for the same backoff.
+//!
+//! The tests in `crowd/` run thousands of managers against each other.
 
+#[cfg(test)]
+mod crowd;
 pub(super) mod dial_errors;
 mod gate;
+mod link_state;
 mod links;
 mod operator;
+mod outbound;
 mod penalties;
+mod places;
+mod position;
 mod quota;
+mod relays;
+mod routing;
 mod rules;
 mod table;
+mod takers;
 
 pub(super) use gate::Gate;
+pub(super) use link_state::LinkState;
 pub(super) use operator::Order;
 pub(crate) use operator::{PeerControl, PeerError};
+pub(crate) use places::full_text;
+pub(crate) use position::{Position, Reception};
 pub(crate) use quota::Bucket;
 pub(super) use quota::is_download;
 pub(crate) use rules::Listing;
 pub use rules::PeerRules;
 
-use super::address_book::{AddressBook, Dial, LocalAddresses, Target, is_circuit, split_peer};
+use super::address_book::{AddressBook, LocalAddresses, Target, split_peer};
 use super::config::{Extras, NetworkConfig};
-use super::names::{network_name, votes_protocol_prefix};
-use super::{BootstrapInfo, Counters, Event, PeerInfo};
-use crate::bounds::{DIALS_MAX, PEERS_WANTED, VISIT_MS};
+use super::names::{LINK_STATE, network_name, votes_protocol_prefix};
+use super::{BootstrapInfo, Counters, Event, PeerInfo, RelayNeeds};
+use crate::bounds::PEERS_WANTED;
 use arc_swap::ArcSwap;
 use libp2p::core::ConnectedPoint;
+use libp2p::swarm::ConnectionId;
 use libp2p::swarm::dial_opts::DialOpts;
-use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, identify, ping};
 use links::Excess;
+use outbound::Seeking;
 use penalties::Penalties;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use relays::Relays;
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use table::{Peer, Peers};
+use takers::Takers;
 use timecoin_protocol::engine::Offence;
+
+/// Minimum interval between reviews. Each visits all peers, any of which can cause one.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(50);
+/// Number of a node's first peers that it asks for their stored announcements (N-34).
+const INFORMANTS: usize = 3;
 
 /// A step that the behaviour takes for the [`PeerManager`].
 #[derive(Debug)]
@@ -45,10 +97,21 @@ pub(super) enum Action {
     Close(PeerId, ConnectionId),
     Block(PeerId),
     Unblock(PeerId),
-    /// Pass a peer's penalty points to gossipsub.
+    /// Pass a peer's penalty points to gossipsub, and whether it [shares the mesh](PeerManager::shares_mesh).
     Score(PeerId, u32),
     /// Replace a peer's addresses in the routing table.
     Route(PeerId, Vec<Multiaddr>),
+    /// Ask the peers of the routing table for other nodes.
+    Search,
+    /// Find out whether an inbound peer can be dialled.
+    DialBack(PeerId, Vec<Multiaddr>),
+    /// Begin or cease to take relayed votes from a peer.
+    Subscribe(PeerId, bool),
+    Tell(PeerId, LinkState),
+    /// Send this validator's announcement to a peer.
+    Greet(PeerId),
+    /// Send the stored announcements to a peer.
+    SendAnnouncements(PeerId),
     Report(Event),
 }
 
@@ -63,17 +126,32 @@ pub(super) struct PeerManager {
     pub(super) validators: Arc<ArcSwap<HashSet<PeerId>>>,
     /// Steps that the behaviour has not taken yet.
     pub(super) actions: VecDeque<Action>,
+    /// Peers that take relayed votes from this node.
+    pub(super) takers: Takers,
+    relays: Relays,
+    relay_needs: Arc<RelayNeeds>,
+    seeking: Seeking,
+    /// Number of dial-backs in progress.
+    dial_backs: usize,
+    turned_away: u64,
+    full_logged_at: Option<Instant>,
+    reviewed_at: Instant,
+    /// Time of the next review, if an event calls for one before the next tick.
+    review_at: Option<Instant>,
+    /// The secret behind [`Self::lot`].
+    salt: u64,
+    rng: StdRng,
     own: PeerId,
     /// The protocol version that peers must report in identify (N-10).
     version: String,
     penalties: Penalties,
-    /// Dials in progress.
-    dials: HashMap<ConnectionId, Target>,
+    /// Dials in progress, each with its start.
+    dials: HashMap<ConnectionId, (Target, Instant)>,
     /// Whether to discover peers through the DHT.
     searches: bool,
     /// Whether this node takes part in the network.
     is_active: bool,
-    /// Maximum number of connected peers besides validators and reserved peers (N-19).
+    /// Maximum number of inbound peers besides validators and reserved peers (N-19).
     peers_max: usize,
     rules: Arc<PeerRules>,
     /// The connected peers, for readers.
@@ -98,6 +176,17 @@ impl PeerManager {
             book,
             validators: Arc::clone(&config.validators),
             actions: VecDeque::new(),
+            takers: Takers::default(),
+            relays: Relays::default(),
+            relay_needs: Arc::clone(&config.relay_needs),
+            seeking: Seeking::default(),
+            dial_backs: 0,
+            turned_away: 0,
+            full_logged_at: None,
+            reviewed_at: now,
+            review_at: None,
+            salt: rand::random(),
+            rng: StdRng::seed_from_u64(rand::random()),
             own,
             version: network_name(&config.genesis_hash),
             penalties: Penalties::new(config.ban),
@@ -113,9 +202,47 @@ impl PeerManager {
         }
     }
 
-    /// Returns the time of the next dial.
-    pub(super) fn next_dial(&self) -> Option<Instant> {
-        self.book.next().filter(|_| self.is_active)
+    /// Returns the time at which to call [`Self::on_timer`].
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.book.next().filter(|_| self.is_active).into_iter().chain(self.review_at).min()
+    }
+
+    /// Makes the dials and the review that are due.
+    pub(super) fn on_timer(&mut self, now: Instant) {
+        self.make_dials(now);
+        if self.review_at.is_some_and(|at| at <= now) {
+            self.review(now);
+        }
+    }
+
+    pub(super) fn review_soon(&mut self, now: Instant) {
+        self.review_at.get_or_insert(now.max(self.reviewed_at + REVIEW_INTERVAL));
+    }
+
+    fn review(&mut self, now: Instant) {
+        self.share_places(now);
+        self.renew_routes(now);
+        self.choose_relays(now);
+        if self.is_active {
+            self.seek_paths(now);
+        }
+        self.tell_peers(now);
+        self.publish_position();
+        self.reviewed_at = now;
+        self.review_at = None;
+    }
+
+    /// Returns a number that breaks ties between peers. It differs between nodes, and no peer can choose a good one.
+    fn lot(&self, peer: &PeerId) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        (self.salt, peer).hash(&mut hasher);
+        hasher.finish()
+    }
+
+    /// Returns whether a peer may be in this node's mesh: neither of the two has told the other that it has left (N-36).
+    pub(super) fn shares_mesh(&self, peer: &PeerId) -> bool {
+        let Some(peer) = self.peers.peer(peer) else { return true };
+        !peer.state.into_iter().chain(peer.told.map(|(told, _)| told)).any(|state| state.is_off_mesh)
     }
 
     /// Returns whether a peer is known to be a validator.
@@ -164,72 +291,8 @@ impl PeerManager {
         }
     }
 
-    /// Dials a peer unless it is connected, banned, or this node.
-    pub(super) fn dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
-        if !self.peers.contains(&peer) && !self.is_refused(&peer) {
-            self.book.wanted(peer, addresses, now);
-            self.make_dials(now);
-        }
-    }
-
-    /// Dials the peers whose backoff has ended (N-18).
-    pub(super) fn make_dials(&mut self, now: Instant) {
-        if !self.is_active {
-            return;
-        }
-        let skip = |peer: &PeerId| self.peers.contains(peer) || self.penalties.is_banned(peer);
-        for Dial { target, addresses } in self.book.due(now, skip) {
-            // Dial from a new port. If two nodes dial each other from their listening ports at
-            // once, the TCP simultaneous open yields an unusable connection.
-            let options = match &target {
-                // Rescheduled if few peers are connected.
-                Target::Peer(peer) if self.dials.len() >= DIALS_MAX && !self.is_important(peer) => continue,
-                Target::Peer(peer) => DialOpts::peer_id(*peer)
-                    .addresses(addresses)
-                    .extend_addresses_through_behaviour()
-                    .allocate_new_port()
-                    .build(),
-                Target::Address(address) => {
-                    DialOpts::unknown_peer_id().address(address.clone()).allocate_new_port().build()
-                }
-            };
-            self.dials.insert(options.connection_id(), target);
-            self.actions.push_back(Action::Dial(options));
-        }
-    }
-
-    /// Handles a failed dial, also of another behaviour, and one that never started.
-    pub(super) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
-        let was_sent = !matches!(error, DialError::NoAddresses | DialError::Denied { .. });
-        let target = self.dials.remove(&id).or(peer.filter(|_| was_sent).map(Target::Peer));
-        // If another dial to this peer is in progress, its outcome counts instead.
-        let waits = matches!(error, DialError::DialPeerConditionFalse(_));
-        // Failures do not count while networking is disabled.
-        // A peer behind a relay is expected to refuse direct dials.
-        let is_relayed = peer.and_then(|peer| self.peers.peer(&peer)).is_some_and(Peer::is_relayed);
-        if let Some(target) = target.filter(|_| !waits && !is_relayed && self.is_active) {
-            tracing::debug!(?target, %error, "cannot connect");
-            for (address, reason) in dial_errors::reasons(error, self.book.own.listening()) {
-                self.explain(&target, &address, &reason);
-            }
-            self.book.failed(&target, self.peers.members() == 0, now, rand::random());
-        }
-    }
-
-    /// Logs the error of a bootstrap address, once per distinct reason.
-    fn explain(&mut self, target: &Target, address: &Multiaddr, reason: &str) {
-        if !self.book.explain(target, address, reason) {
-            return;
-        }
-        if matches!(target, Target::Peer(peer) if self.is_reserved(peer)) {
-            tracing::warn!(%address, reason, "cannot connect to a peer in network.reserved; trying again");
-        } else {
-            tracing::warn!(%address, reason, "cannot join through a bootstrap address; trying again");
-        }
-    }
-
     pub(super) fn on_connected(&mut self, peer: PeerId, id: ConnectionId, endpoint: &ConnectedPoint, now: Instant) {
-        if let Some(Target::Address(address)) = self.dials.remove(&id) {
+        if let Some((Target::Address(address), _)) = self.dials.remove(&id) {
             self.book.resolved(&address, peer);
         }
         if !endpoint.is_relayed() && self.peers.peer(&peer).is_some_and(Peer::is_relayed) {
@@ -237,17 +300,20 @@ impl PeerManager {
             self.actions.push_back(Action::Disconnect(peer));
         }
         self.rules.connected(peer);
+        let is_new = !self.peers.contains(&peer);
         self.peers.connected(peer, id, endpoint, now);
-        match self.excess_peer(now) {
-            // It may know no other node yet.
-            Some(excess) if excess == peer && self.peers.admit_visitor(&peer) => {}
-            Some(excess) => self.drop_peer(excess),
-            None => {}
+        if is_new {
+            let is_informant = self.peers.ids().count() <= INFORMANTS || (endpoint.is_dialer() && self.is_needy());
+            self.peers.peer_mut(&peer).into_iter().for_each(|peer| peer.owes_announcements = is_informant);
+        }
+        if is_new && endpoint.is_listener() {
+            self.receive(peer, now);
         }
     }
 
     /// Handles the end of one of several connections with a peer.
     pub(super) fn on_closed(&mut self, peer: PeerId, id: ConnectionId) {
+        self.tell_again(&peer);
         if self.peers.closed(&peer, id) {
             self.actions.push_back(Action::Disconnect(peer)); // it lacks our subscriptions (N-38)
         }
@@ -264,30 +330,10 @@ impl PeerManager {
         // Report this even if the peer was never ready, since its requests may have left state
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
-        if self.is_active && !gone.inbound && !gone.identified && !gone.is_foreign {
-            let reason =
-                "the node there hangs up; it may be full, or accept only its reserved peers, or have banned this node";
-            self.explain(&Target::Peer(peer), &split_peer(gone.address.clone()).0, reason);
-        }
-        let is_colleague = self.is_validating() && self.is_validator(&peer);
-        let is_needed = self.peers.members() < PEERS_WANTED || is_colleague || self.is_reserved(&peer);
-        let is_sought = !gone.inbound || self.book.is_bootstrap(&peer);
-        if is_sought && !is_needed && gone.is_younger_than(2 * VISIT_MS, now) {
-            self.book.turned_away(peer, now, rand::random());
-        } else if !gone.ready {
-            // It is on another network, or too busy.
-            self.book.failed(&Target::Peer(peer), false, now, rand::random());
-        } else if !gone.inbound || self.peers.members() < PEERS_WANTED || self.is_important(&peer) {
-            // Most inbound peers must reconnect themselves, so that an attacker cannot trigger many
-            // dials by coming and going (N-18).
-            self.book.lost(peer, now, rand::random());
-        }
-        if !gone.inbound && !gone.identified && !gone.is_relayed() {
-            self.book.hung_up(peer);
-        }
-        if gone.has_stalled_early(now) {
-            self.book.stalled(peer, gone.address);
-        }
+        self.actions.extend(gone.is_routed.then(|| Action::Route(peer, Vec::new())));
+        self.relays.interrupt(&peer);
+        self.set_taker(peer, false, now);
+        self.plan_redial(peer, &gone, now);
     }
 
     /// Accepts a peer that identifies as a node of this network (N-10), and returns whether it did.
@@ -295,11 +341,8 @@ impl PeerManager {
     /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
     /// that, the identify timeout closes the connection.
     pub(super) fn on_identified(&mut self, peer: PeerId, info: &identify::Info, now: Instant) -> bool {
-        let is_reserved = self.is_reserved(&peer);
         let Some(known) = self.peers.peer_mut(&peer) else { return false };
         let (remote, is_dialled) = (split_peer(known.address.clone()).0, !known.inbound);
-        // A new entry starts a search, which would dial all other visitors.
-        let is_routed = self.searches && !is_reserved && !known.is_visitor;
         known.is_foreign = info.protocol_version != self.version;
         if known.is_foreign {
             tracing::debug!(%peer, version = info.protocol_version, "a node of another network is connected");
@@ -315,28 +358,39 @@ impl PeerManager {
             return false;
         }
         self.book.own.observe(peer, &remote, &info.observed_addr);
-        let addresses = self.book.own.believed(peer, info.listen_addrs.clone(), Some(&remote));
-        known.listed.clone_from(&addresses);
+        let mut addresses = self.book.own.believed(peer, info.listen_addrs.clone(), Some(&remote));
+        addresses.sort_unstable(); // identify lists them in any order
+        if known.listed != addresses {
+            known.listed.clone_from(&addresses);
+            known.addresses_changed();
+            self.actions.extend(std::mem::take(&mut known.is_routed).then(|| Action::Route(peer, Vec::new())));
+        }
+        known.lists_addresses = !info.listen_addrs.is_empty();
+        known.has_link_state = info.protocols.contains(&LINK_STATE);
+        if !known.identified {
+            // A distant visitor has used up much of its time by now.
+            known.visit_ends = known.visit_ends.map(|_| now + places::VISIT);
+            if is_dialled {
+                self.seeking.search_again();
+            }
+        }
         self.rules.identified(peer, &self.version, &info.protocols);
         let votes = votes_protocol_prefix(&self.version);
         let has_gossip = info.protocols.iter().any(|name| name.as_ref().starts_with(&votes));
         self.peers.identified(&peer, &info.agent_version, has_gossip);
-        if is_routed {
-            // A peer that lists no address is hidden (N-41).
-            let dialled = (is_dialled && !is_circuit(&remote) && !info.listen_addrs.is_empty()).then_some(remote);
-            self.actions.push_back(Action::Route(peer, dialled.into_iter().chain(addresses.clone()).collect()));
-        }
         self.book.connected(peer, addresses);
         if self.snapshot.load().len() < PEERS_WANTED {
             self.publish_peers(now);
         }
         self.announce_if_ready(peer);
+        self.review_soon(now);
         true
     }
 
     /// Notes that a peer subscribed to one of the network's topics.
-    pub(super) fn on_subscribed(&mut self, peer: PeerId) {
+    pub(super) fn on_subscribed(&mut self, peer: PeerId, now: Instant) {
         self.peers.subscribed(&peer);
+        self.review_soon(now);
         self.announce_if_ready(peer);
     }
 
@@ -345,6 +399,11 @@ impl PeerManager {
             self.book.note_gossip(&peer, true);
         }
         if self.peers.becomes_ready(&peer) {
+            let reads_notes = self.peers.peer(&peer).is_some_and(|peer| peer.has_link_state);
+            // After a time without peers, the whole network may lack this node's announcement.
+            if !reads_notes || self.peers.iter().filter(|(_, peer)| peer.ready).count() == 1 {
+                self.extras.handles.greetings.need_gossip();
+            }
             self.actions.push_back(Action::Report(Event::PeerReady(peer)));
         }
     }
@@ -365,7 +424,7 @@ impl PeerManager {
         }
     }
 
-    /// Runs periodic maintenance, and refreshes what readers see.
+    /// Runs the maintenance of each second.
     pub(super) fn on_tick(&mut self, now: Instant) {
         self.actions.extend(self.penalties.expire(now).into_iter().map(Action::Unblock));
         if !self.extras.keeps_other_peers {
@@ -374,12 +433,14 @@ impl PeerManager {
         let ready = self.peers.ready_without_gossip(now);
         self.actions.extend(ready.into_iter().map(|peer| Action::Report(Event::PeerReady(peer))));
         self.repair_connections(now);
-        // Former validators now count towards the peer limit.
-        for peer in self.peers.overdue_visitors(now).into_iter().chain(self.excess_peer(now)) {
-            self.drop_peer(peer);
-        }
+        self.book.recheck(now);
+        self.share_bandwidth();
+        self.review(now);
+    }
+
+    /// Refreshes what gossipsub and readers know of the peers. Call it after each tick.
+    pub(super) fn publish(&mut self, now: Instant) {
         let (peers, penalties) = (&self.peers, &self.penalties);
-        self.book.reschedule(peers.members(), now, |peer| peers.contains(peer));
         self.actions.extend(peers.ids().map(|peer| Action::Score(peer, penalties.of(&peer, now))));
         self.publish_peers(now);
         self.publish_bootstrap();
@@ -391,6 +452,22 @@ impl PeerManager {
     fn publish_peers(&self, now: Instant) {
         let penalty = |peer: &PeerId| self.penalties.of(peer, now);
         self.snapshot.store(Arc::new(self.peers.snapshot(self.extras.keeps_other_peers, penalty)));
+    }
+
+    fn publish_position(&self) {
+        let telling = self.peers.iter().filter(|(_, peer)| peer.has_link_state);
+        // An earlier release does not say whether it serves this node.
+        let may_serve = |id: PeerId| {
+            self.relays.feed_of(&id).is_some() || self.peers.peer(&id).is_some_and(|peer| !peer.has_link_state)
+        };
+        self.extras.handles.position.store(Arc::new(Position {
+            places: self.peers_max,
+            free_places: self.peers_max.saturating_sub(self.residents().count()),
+            turned_away: self.turned_away,
+            is_distant: self.is_distant(),
+            is_unserved: self.needs_relays() && !self.relays.peers().any(may_serve),
+            feeds: telling.map(|(id, _)| (*id, self.relays.proven_feed_of(id))).collect(),
+        }));
     }
 
     /// Shows the bootstrap addresses and the added ones to readers.
@@ -432,15 +509,6 @@ impl PeerManager {
     fn is_id_in_use(&self) -> bool {
         let is_dialled = |peer: &PeerId| self.peers.peer(peer).is_some_and(|peer| !peer.inbound);
         self.book.always_mute() > self.peers.gossiping().filter(is_dialled).count()
-    }
-
-    /// Returns the peer to disconnect if there are too many (N-19).
-    fn excess_peer(&self, now: Instant) -> Option<PeerId> {
-        let counted = self.peers.residents().filter(|peer| !self.is_validator(peer) && !self.is_reserved(peer));
-        if counted.count() <= self.peers_max {
-            return None;
-        }
-        self.peers.dispensable(|peer| self.is_important(peer), |peer| self.penalties.of(peer, now), now)
     }
 
     /// Disconnects a peer, and forgets it unless it is a bootstrap peer.

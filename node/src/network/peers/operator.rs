@@ -112,6 +112,24 @@ impl PeerControl {
         self.ask(move |manager, now| manager.restore(changes, now)).await
     }
 
+    /// Returns whether a behaviour takes the orders. One that a program has connected by itself does not.
+    pub(crate) fn is_open(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Names validators' nodes that a follower may dial, and causes a review. Returns `false` if the swarm is busy.
+    pub(crate) fn suggest(&self, nodes: Vec<(PeerId, Vec<Multiaddr>)>) -> bool {
+        let order: Order = Box::new(|manager, _| {
+            nodes.into_iter().for_each(|(peer, addresses)| manager.on_announced(peer, addresses))
+        });
+        self.0.get().is_some_and(|orders| orders.try_send(order).is_ok())
+    }
+
+    /// Has the peer manager look at the shared state now, instead of at its next tick.
+    pub(crate) fn wake(&self) {
+        self.suggest(Vec::new());
+    }
+
     /// Runs `work` in the swarm task, and returns its result.
     async fn ask<T: Send + 'static>(
         &self,
@@ -182,8 +200,6 @@ impl PeerManager {
         let before = self.state_of(peer)?;
         self.book.remove_added(&peer);
         self.drop_peer(peer);
-        // Kademlia's next search would dial it from the routing table.
-        self.actions.push_back(Action::Route(peer, Vec::new()));
         self.publish_bootstrap();
         if before.is_connected || before.is_added {
             tracing::info!(%peer, "the operator dropped a peer");

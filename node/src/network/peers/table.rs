@@ -1,20 +1,21 @@
 //! The table of connected peers.
 
+use super::link_state::LinkState;
 use super::links::{Excess, Links};
 use super::quota::{Quotas, is_download};
+use super::relays::Silence;
 use crate::bounds::{
     AGENT_CHARS_MAX, IDENTIFY_TIMEOUT_MS, STRANGER_ANSWERS_BYTES_MAX, SUBSCRIBE_TIMEOUT_MS,
-    TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX, VISIT_MS,
-    VOTES_PEER_BYTES_MAX, VOTES_ROOM_BYTES_MIN,
+    TRANSACTIONS_PEER_BYTES_MAX, TRANSACTIONS_ROOM_BYTES_MIN, VALIDATOR_ANSWERS_BYTES_MAX, VOTES_PEER_BYTES_MAX,
+    VOTES_ROOM_BYTES_MIN,
 };
-use crate::network::address_book::{is_circuit, is_quic, subnet};
+use crate::network::address_book::{is_circuit, is_quic};
 use crate::network::{Load, PeerInfo, Permit, RequestKind};
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_protocol::wire::Topic;
 
@@ -25,8 +26,6 @@ const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
 const MUTE_TIMEOUT_MS: u64 = 5_000;
 /// Age below which a connection that falls silent casts doubt on its transport, in milliseconds (N-18).
 const EARLY_STALL_MS: u64 = 60_000;
-/// Maximum number of peers above the limit that stay briefly, to ask for other peers (N-19).
-const VISITORS_MAX: usize = 8;
 
 /// One connected peer.
 #[derive(Debug)]
@@ -39,8 +38,31 @@ pub(in crate::network) struct Peer {
     pub(in crate::network) is_reachable: bool,
     /// Whether it can be used: identified as a node of this network, and taking part in gossip.
     pub(in crate::network) ready: bool,
-    /// Whether it is above the limit on peers, and may only ask for other peers (N-19).
-    pub(super) is_visitor: bool,
+    /// End of its visit, if it has no place here (N-19).
+    pub(super) visit_ends: Option<Instant>,
+    /// Whether this node is closing the connection to free a place.
+    pub(super) is_leaving: bool,
+    /// Whether a dial or a dial-back has reached it.
+    pub(super) is_dialable: bool,
+    /// Time of its next dial-back.
+    pub(super) dial_back_at: Instant,
+    pub(super) dial_backs: u32,
+    /// Whether it is in the routing table.
+    pub(super) is_routed: bool,
+    /// Whether it lists any address in identify.
+    pub(super) lists_addresses: bool,
+    /// Whether it lists the name of N-46 in identify.
+    pub(super) has_link_state: bool,
+    /// The state that it has told last.
+    pub(in crate::network) state: Option<LinkState>,
+    /// The state that it was told last, and the time of that.
+    pub(super) told: Option<(LinkState, Instant)>,
+    /// Whether it has sent its own announcement.
+    pub(super) has_greeted: bool,
+    /// Whether this node waits for the announcements that the peer has stored.
+    pub(super) owes_announcements: bool,
+    /// Its last failure as a relay of this node.
+    pub(super) silence: Option<Silence>,
     /// Its addresses from identify, as far as they are believed.
     pub(in crate::network) listed: Vec<Multiaddr>,
     /// Whether it has identified itself as a node of another network.
@@ -55,7 +77,7 @@ pub(in crate::network) struct Peer {
     agent: String,
     /// The last round-trip time.
     pub(in crate::network) ping: Option<Duration>,
-    connected: Instant,
+    pub(super) connected: Instant,
     connected_at: u64,
     quotas: Quotas,
     /// Bytes of its votes awaiting verification.
@@ -79,6 +101,14 @@ pub(in crate::network) struct Peers(HashMap<PeerId, Peer>);
 impl Peers {
     pub(in crate::network) fn ids(&self) -> impl Iterator<Item = PeerId> {
         self.0.keys().copied()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+        self.0.iter()
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&PeerId, &mut Peer)> {
+        self.0.iter_mut()
     }
 
     /// Returns the number of peers that are identified as nodes of this network.
@@ -120,7 +150,19 @@ impl Peers {
             address: address.clone(),
             inbound: endpoint.is_listener(),
             ready: false,
-            is_visitor: false,
+            visit_ends: None,
+            is_leaving: false,
+            is_dialable: is_reachable && !endpoint.is_relayed(),
+            dial_back_at: now,
+            dial_backs: 0,
+            is_routed: false,
+            lists_addresses: false,
+            has_link_state: false,
+            state: None,
+            told: None,
+            has_greeted: false,
+            owes_announcements: false,
+            silence: None,
             listed: Vec::new(),
             is_foreign: false,
             identified: false,
@@ -169,24 +211,6 @@ impl Peers {
         mute.map(|(id, peer)| (*id, !peer.inbound)).collect()
     }
 
-    /// Returns the peers that count towards the limit, if they are not exempt.
-    pub(super) fn residents(&self) -> impl Iterator<Item = PeerId> {
-        self.0.iter().filter(|(_, peer)| !peer.is_visitor).map(|(id, _)| *id)
-    }
-
-    /// Lets a peer that has just dialled in stay for a short visit. Returns `false` if it may not.
-    pub(super) fn admit_visitor(&mut self, peer: &PeerId) -> bool {
-        let has_capacity = self.0.values().filter(|peer| peer.is_visitor).count() < VISITORS_MAX;
-        let visitor = self.0.get_mut(peer).filter(|peer| has_capacity && peer.inbound && !peer.identified);
-        visitor.map(|peer| peer.is_visitor = true).is_some()
-    }
-
-    /// Returns the visitors whose time is over.
-    pub(super) fn overdue_visitors(&self, now: Instant) -> Vec<PeerId> {
-        let overdue = self.0.iter().filter(|(_, peer)| peer.is_visitor && !peer.is_younger_than(VISIT_MS, now));
-        overdue.map(|(id, _)| *id).collect()
-    }
-
     /// Removes a disconnected peer and returns its entry.
     pub(in crate::network) fn gone(&mut self, peer: &PeerId) -> Option<Peer> {
         self.0.remove(peer)
@@ -211,7 +235,7 @@ impl Peers {
     /// Returns whether a peer has just become ready: identified and subscribed to all topics.
     pub(in crate::network) fn becomes_ready(&mut self, peer: &PeerId) -> bool {
         let Some(peer) = self.0.get_mut(peer) else { return false };
-        let usable = peer.takes_part_in_gossip() && !peer.is_visitor;
+        let usable = peer.takes_part_in_gossip() && !peer.is_visitor();
         usable && !std::mem::replace(&mut peer.ready, true)
     }
 
@@ -220,7 +244,7 @@ impl Peers {
         let limit = Duration::from_millis(SUBSCRIBE_TIMEOUT_MS);
         let waits =
             |peer: &Peer| peer.identified && !peer.ready && now.saturating_duration_since(peer.connected) > limit;
-        let waiting = self.0.iter_mut().filter(|(_, peer)| waits(peer) && !peer.is_visitor);
+        let waiting = self.0.iter_mut().filter(|(_, peer)| waits(peer) && !peer.is_visitor());
         waiting
             .map(|(id, peer)| {
                 peer.ready = true;
@@ -317,28 +341,6 @@ impl Peers {
         self.0.iter().filter(|(_, peer)| silent(peer)).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the peer to disconnect when there are too many (N-19): one that failed to identify
-    /// itself, else the highest penalty, else the newest from the most crowded subnet. `kept` peers
-    /// are exempt. Outbound peers are not, since an attacker can make a node dial them.
-    pub(in crate::network) fn dispensable(
-        &self,
-        kept: impl Fn(&PeerId) -> bool,
-        penalty: impl Fn(&PeerId) -> u32,
-        now: Instant,
-    ) -> Option<PeerId> {
-        let candidates: Vec<_> = self.0.iter().filter(|(id, peer)| !kept(id) && !peer.is_visitor).collect();
-        let mut crowds: HashMap<Option<IpAddr>, usize> = HashMap::new();
-        for (_, peer) in &candidates {
-            *crowds.entry(subnet(&peer.address)).or_default() += 1;
-        }
-        let limit = Duration::from_millis(SUBSCRIBE_TIMEOUT_MS);
-        let is_silent = |peer: &Peer| !peer.identified && now.saturating_duration_since(peer.connected) > limit;
-        let crowd = |peer: &Peer| crowds.get(&subnet(&peer.address)).copied();
-        let first =
-            candidates.into_iter().max_by_key(|(id, peer)| (is_silent(peer), penalty(id), crowd(peer), peer.connected));
-        first.map(|(id, _)| *id)
-    }
-
     /// Returns all peers, or `only_members` of this network, for RPC.
     pub(in crate::network) fn snapshot(&self, only_members: bool, penalty: impl Fn(&PeerId) -> u32) -> Vec<PeerInfo> {
         let shown = self.0.iter().filter(|(_, peer)| peer.identified || !only_members);
@@ -364,7 +366,17 @@ impl Peer {
         self.is_younger_than(EARLY_STALL_MS, now) && !self.is_relayed() && self.links.are_silent(now)
     }
 
-    const fn takes_part_in_gossip(&self) -> bool {
+    pub(super) const fn is_visitor(&self) -> bool {
+        self.visit_ends.is_some()
+    }
+
+    /// Returns whether the peer takes part in gossip, and both sides have a place for each other.
+    pub(super) fn is_lasting(&self) -> bool {
+        let has_place = self.state.map_or(!self.has_link_state, |state| !state.is_full);
+        self.takes_part_in_gossip() && has_place && !self.is_visitor() && !self.is_leaving
+    }
+
+    pub(super) const fn takes_part_in_gossip(&self) -> bool {
         self.identified && self.subscriptions >= Topic::ALL.len()
     }
 

@@ -8,7 +8,7 @@ mod transfers;
 pub(crate) use transfers::Transfers;
 
 use super::config::NetworkConfig;
-use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, network_name, request_protocol};
+use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, LINK_STATE, SHORT_VOTES, network_name, request_protocol};
 use super::peers::{PeerManager, is_download};
 use super::{Counters, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use crate::bounds::REQUEST_STREAMS_MAX;
@@ -42,6 +42,7 @@ pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
         SHORT_VOTES,
         DIRECT_PROPOSALS,
         DIRECT_PAYMENTS,
+        LINK_STATE,
     ]);
     let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()

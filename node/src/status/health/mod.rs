@@ -9,7 +9,7 @@ pub(crate) use storage::file_warnings;
 
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
-use crate::network::Reach;
+use crate::network::{Reach, full_text};
 use crate::status::liveness::Liveness;
 use crate::status::quorum::{Heard, is_alone, is_cut_off, names, unconnected};
 use crate::status::signing;
@@ -67,6 +67,8 @@ impl Report {
         checks.extend(votes(view));
         checks.extend(weight(view));
         checks.extend(reachable(view));
+        checks.extend(places(view));
+        checks.extend(relays(view));
         Self(checks)
     }
 
@@ -189,6 +191,21 @@ fn reachable(view: &View) -> Option<Check> {
         (false, _) => (CheckStatus::Degraded, own.warning()?),
     };
     Some(Check { name: "reachable", outcome, text })
+}
+
+/// Warns if all places for inbound peers are taken (N-19).
+fn places(view: &View) -> Option<Check> {
+    let position = view.swarm.position.load();
+    let is_full = position.places > 0 && position.free_places == 0;
+    is_full.then(|| Check { name: "places", outcome: CheckStatus::Degraded, text: full_text(position.places) })
+}
+
+/// Names the cause if this node has peers, and misses votes because none of them relays any (N-36).
+fn relays(view: &View) -> Option<Check> {
+    let is_unserved = view.swarm.position.load().is_unserved && view.gap().is_some() && !view.peers.load().is_empty();
+    let text = "no peer relays votes to this node, since each is full or hears none itself; the node keeps looking for \
+                others (NETWORK.md)";
+    is_unserved.then(|| Check { name: "relays", outcome: CheckStatus::Degraded, text: text.to_owned() })
 }
 
 /// Returns warnings about this node's connection to the network. Does not read the database.

@@ -4,7 +4,7 @@ use super::stranger::{PIECE_BYTES, PROTOCOL, Reply, Stranger, description, frame
 use crate::remedies::site::{LONG, START, Site, time};
 use libp2p::PeerId;
 use std::time::Duration;
-use timecoin_harness::Port;
+use timecoin_harness::{NetworkDirectory, Node, Port};
 use timecoin_node::config::{GenesisFile, read_genesis};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
@@ -79,6 +79,32 @@ fn a_transfer_goes_on_after_each_hangup_and_beside_a_dead_peer() {
     site.run(&format!("{INIT} {}/p2p/{},{}", closed.listen(), PeerId::random(), full.address));
     assert!(site.ran.err.contains("cannot connect"), "{}", site.ran.err);
     assert_eq!(read_genesis(&site.path("my-node/genesis.toml")).unwrap(), genesis);
+}
+
+/// A paused node refuses at the same point as one that is at a limit of its handshakes.
+#[test]
+fn a_refused_newcomer_says_that_it_tries_again_and_gets_in_n_44() {
+    for listen in ["/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1"] {
+        let network = NetworkDirectory::new(1);
+        let flags = ["--set=rpc.cookie_file=", "--set=rpc.unsafe_methods=true", "--listen", listen];
+        let seed = Node::start(network.timed("node-1").args(flags));
+        let switch = format!("time-cli --rpc {} rpc setnetworkactive", seed.rpc());
+        Site::of(&[]).run(&format!(
+            "{switch} false; {INIT} {} 2> said &
+             until grep -s 'may be full.*trying again for a minute' said; do kill -0 $! || exec cat said /; sleep 0.1; done
+             {switch} true; wait $!; test -f my-node/genesis.toml",
+            seed.address()
+        ));
+    }
+}
+
+#[test]
+fn a_peer_that_always_hangs_up_is_given_up_after_a_minute_n_44() {
+    refused(
+        &Stranger::start(PROTOCOL, |_| Reply::HangUp).address,
+        5,
+        &["trying again for a minute", "nothing was written"],
+    );
 }
 
 #[test]

@@ -173,7 +173,8 @@ def peers_max(lab: Lab) -> Verdict:
     counts = []
     for _ in range(30):
         time.sleep(1)
-        counts.append(len(leader.peers()) if leader.linked(friend) else 0)
+        inbound = sum(peer["inbound"] for peer in leader.peers() if peer["peer_id"] != friend.id)
+        counts.append(inbound if leader.linked(friend) else 0)
     # Peers above the limit are listed during their visits.
-    good = took is not None and min(counts) > 0 and statistics.median(counts) == 9
-    return Verdict(good, f"all follow {after(took)}; {min(counts)} to {max(counts)} peers, with the reserved one")
+    good = took is not None and min(counts) > 0 and statistics.median(counts) == 8
+    return Verdict(good, f"all follow {after(took)}; {min(counts)} to {max(counts)} inbound peers, and the reserved")

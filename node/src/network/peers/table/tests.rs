@@ -1,11 +1,7 @@
 use super::*;
 
 fn inbound() -> ConnectedPoint {
-    inbound_from("10.0.0.1")
-}
-
-fn inbound_from(ip: &str) -> ConnectedPoint {
-    let address: Multiaddr = format!("/ip4/{ip}/tcp/1").parse().unwrap();
+    let address: Multiaddr = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
     ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: address }
 }
 
@@ -46,48 +42,6 @@ fn the_name_of_a_peer_is_cleaned_and_cut_off() {
     let infos = peers.snapshot(false, |_| 7);
     assert_eq!((infos[0].agent.chars().count(), infos[0].penalty), (AGENT_CHARS_MAX, 7));
     assert!(infos[0].agent.starts_with("badname"));
-}
-
-#[test]
-fn the_first_to_go_is_who_never_identified_then_who_offended_then_who_came_last() {
-    // The eviction order (N-19).
-    let (mut peers, now) = (Peers::default(), Instant::now());
-    let [old, new, silent] = [0, 1, 0].map(|second| {
-        let peer = PeerId::random();
-        peers.connected(peer, ConnectionId::new_unchecked(1), &inbound(), now + Duration::from_secs(second));
-        peer
-    });
-    peers.identified(&old, "old", false);
-    peers.identified(&new, "new", false);
-    let later = now + Duration::from_millis(SUBSCRIBE_TIMEOUT_MS + 1);
-    assert_eq!(peers.dispensable(|_| false, |_| 0, later), Some(silent));
-    peers.gone(&silent);
-    assert_eq!(peers.dispensable(|_| false, |peer| u32::from(*peer == old), later), Some(old));
-    assert_eq!(peers.dispensable(|_| false, |_| 0, later), Some(new));
-    assert_eq!(peers.dispensable(|_| true, |_| 0, later), None);
-}
-
-/// Regression test: 256 identities from one address locked out all others, because each
-/// newcomer was still unidentified and so was evicted first.
-#[test]
-fn of_a_crowd_from_one_subnet_one_goes_and_not_the_newcomer_from_elsewhere_n_19() {
-    let (mut peers, now) = (Peers::default(), Instant::now());
-    let crowd: Vec<PeerId> = (0..10)
-        .map(|host| {
-            let peer = PeerId::random();
-            peers.connected(
-                peer,
-                ConnectionId::new_unchecked(1),
-                &inbound_from(&format!("10.0.0.{host}")),
-                now + Duration::from_millis(host),
-            );
-            peers.identified(&peer, "crowd", false);
-            peer
-        })
-        .collect();
-    let (newcomer, later) = (PeerId::random(), now + Duration::from_secs(60));
-    peers.connected(newcomer, ConnectionId::new_unchecked(1), &inbound_from("10.0.1.1"), later);
-    assert_eq!(peers.dispensable(|_| false, |_| 0, later), crowd.last().copied());
 }
 
 #[test]

@@ -1,12 +1,16 @@
 //! The node's `NetworkBehaviour`, which routes commands and events between libp2p and the other modules.
 
+mod actions;
+
 use super::address_book::{is_circuit, is_link_local};
 use super::cached_upgrade::CachingHandler;
 use super::circuits::Circuits;
 use super::config::{Extras, NetworkConfig, NetworkError};
 use super::description::Piece;
+use super::dial_back::DialBacks;
 use super::gossip::Gossip;
-use super::peers::{Action, Order, PeerManager};
+use super::kademlia::Found;
+use super::peers::{Order, PeerManager};
 use super::port::{Control, Port, Sink};
 use super::protocols::{BackgroundProtocolsEvent, Protocols, ProtocolsEvent};
 use super::requests::Requests;
@@ -20,8 +24,8 @@ use libp2p::core::transport::{Boxed, PortUse};
 use libp2p::identity::Keypair;
 use libp2p::request_response::{self, Message};
 use libp2p::swarm::{
-    CloseConnection, ConnectionDenied, ConnectionId, FromSwarm, ListenOpts, NetworkBehaviour, THandler,
-    THandlerInEvent, THandlerOutEvent, ToSwarm,
+    ConnectionDenied, ConnectionId, FromSwarm, ListenOpts, NetworkBehaviour, THandler, THandlerInEvent,
+    THandlerOutEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId, identify};
 use std::collections::VecDeque;
@@ -63,6 +67,7 @@ pub struct Behaviour {
     gossip: Gossip,
     requests: Requests,
     circuits: Circuits,
+    dial_backs: DialBacks,
     /// The encoded description for newcomers (N-44).
     description: Arc<[u8]>,
     /// `None` once all senders are gone.
@@ -102,6 +107,7 @@ impl Behaviour {
             keypair: config.keypair.clone(),
             protocols: Protocols::new(config, &extras)?,
             circuits: Circuits::new()?,
+            dial_backs: DialBacks::new()?,
             description: Arc::clone(&extras.description),
             manager: PeerManager::new(config, extras, counters.clone(), now),
             gossip,
@@ -203,6 +209,7 @@ impl Behaviour {
         }
         while let Poll::Ready(Some(order)) = self.orders.poll_recv(cx) {
             order(&mut self.manager, Instant::now());
+            self.manager.review_soon(Instant::now());
             self.act();
         }
         while let Poll::Ready(Some(is_enabled)) = self.switches.poll_next_unpin(cx) {
@@ -215,7 +222,7 @@ impl Behaviour {
         match command {
             Command::Publish(Topic::Votes, bytes) => gossip.publish(&mut protocols.votes, manager, Topic::Votes, bytes),
             Command::Publish(topic, bytes) => gossip.publish(&mut protocols.gossip, manager, topic, bytes),
-            Command::Relay(votes) => gossip.relay.add(&mut protocols.votes, votes, Instant::now()),
+            Command::Relay(votes) => gossip.relay.send(&mut protocols.votes, manager, &votes, Instant::now()),
             Command::Verdict(id, verdict) => gossip.on_verdict(&mut protocols.gossip, manager, id, verdict),
             Command::Request { id, peer, kind, body } => {
                 if let Err(failure) = requests.send(&mut protocols.requests, manager, id, peer, (kind, body)) {
@@ -272,16 +279,18 @@ impl Behaviour {
                 // The newcomer may have gone.
                 let _ = self.protocols.background.change().descriptions.send_response(channel, piece);
             }
-            BackgroundProtocolsEvent::Descriptions(_)
-            | BackgroundProtocolsEvent::Identify(_)
-            | BackgroundProtocolsEvent::Kademlia(_) => {}
+            BackgroundProtocolsEvent::Kademlia(Found(peer, addresses)) => manager.on_found(peer, addresses, now),
+            BackgroundProtocolsEvent::Descriptions(_) | BackgroundProtocolsEvent::Identify(_) => {}
         }
         self.act();
     }
 
     /// Returns whether a deadline had passed, and does what was due.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
-        let deadlines = [self.gossip.relay.deadline(), self.manager.next_dial()];
+        while let Some((peer, is_reached)) = self.dial_backs.poll(cx) {
+            self.manager.on_dialled_back(&peer, is_reached, Instant::now());
+        }
+        let deadlines = [self.gossip.relay.deadline(), self.manager.deadline()];
         let deadline = deadlines.into_iter().flatten().fold(self.tick_at, Instant::min);
         if self.timer.deadline() != deadline.into() {
             self.timer.as_mut().reset(deadline.into());
@@ -290,13 +299,13 @@ impl Behaviour {
             return false;
         }
         let now = Instant::now().max(deadline);
-        self.gossip.relay.send_if_due(&mut self.protocols.votes, now);
-        self.manager.make_dials(now);
+        self.gossip.relay.send(&mut self.protocols.votes, &mut self.manager, &[], now);
+        self.manager.on_timer(now);
         if now >= self.tick_at {
             self.tick_at = now + TICK;
             self.manager.on_tick(now);
+            self.manager.publish(now);
             self.requests.on_tick(now);
-            self.gossip.relay.renew(&mut self.protocols.votes, &self.manager, now);
             self.maintain_circuits(now);
             self.own_addresses_changed();
         }
@@ -313,28 +322,9 @@ impl Behaviour {
 
     /// Refuses a connection that the node does not want. `address` tells whether it is a circuit.
     fn check_wanted(&self, peer: &PeerId, address: &Multiaddr) -> Result<(), ConnectionDenied> {
-        let is_wanted = *peer != self.circuits.probes.id && self.manager.admits(peer, is_circuit(address));
+        let is_probe = [self.circuits.probes.prober.id, self.dial_backs.prober.id].contains(peer);
+        let is_wanted = !is_probe && self.manager.admits(peer, is_circuit(address));
         if is_wanted { Ok(()) } else { Err(ConnectionDenied::new(Unwanted)) }
-    }
-
-    /// Takes the steps that the peer manager has decided on.
-    fn act(&mut self) {
-        while let Some(action) = self.manager.actions.pop_front() {
-            let mut close =
-                |peer_id, connection| self.to_swarm.push_back(ToSwarm::CloseConnection { peer_id, connection });
-            match action {
-                Action::Disconnect(peer) => close(peer, CloseConnection::All),
-                Action::Close(peer, id) => close(peer, CloseConnection::One(id)),
-                Action::Dial(opts) => self.to_swarm.push_back(ToSwarm::Dial { opts }),
-                Action::Block(peer) => _ = self.protocols.blocked.block_peer(peer),
-                Action::Unblock(peer) => _ = self.protocols.blocked.unblock_peer(peer),
-                Action::Score(peer, points) => {
-                    _ = self.protocols.gossip.set_application_score(&peer, -f64::from(points))
-                }
-                Action::Route(peer, addresses) => self.protocols.set_addresses(&peer, addresses.iter()),
-                Action::Report(event) => self.report(event),
-            }
-        }
     }
 
     fn report(&mut self, event: Event) {
@@ -374,7 +364,7 @@ impl NetworkBehaviour for Behaviour {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        if peer == self.circuits.probes.id && !is_circuit(local) {
+        if peer == self.circuits.probes.prober.id && !is_circuit(local) {
             self.circuits.on_probed(Instant::now());
         }
         self.check_wanted(&peer, local)?;
@@ -388,7 +378,6 @@ impl NetworkBehaviour for Behaviour {
         addresses: &[Multiaddr],
         role: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        // Kademlia offers whatever other peers have answered.
         let claimed = self.protocols.handle_pending_outbound_connection(id, peer, addresses, role)?;
         Ok(peer.map(|peer| self.manager.book.hearsay(peer, claimed)).unwrap_or_default())
     }

@@ -1,0 +1,59 @@
+//! The wait before a peer is dialled again (`SPEC.md` N-18).
+//!
+//! A peer that does not answer may be restarting, and a dial costs it nothing, so those waits are short. A full peer
+//! pays for each visit, and may have thousands waiting. So a node that can do without it stays away for long.
+
+use crate::bounds::{REDIAL_FIRST_MS, REDIAL_MAX_MS};
+use std::time::{Duration, Instant};
+
+/// First and longest wait after a refusal for a node that lacks paths, in milliseconds.
+const NEEDY_WAITS_MS: (u64, u64) = (2_000, 30_000);
+/// First and longest wait after a refusal for any other node, in milliseconds.
+const PATIENT_WAITS_MS: (u64, u64) = (60_000, 3_600_000);
+
+/// Returns a capped exponential backoff. Jitter of ±25 % keeps nodes from redialling in lockstep; `chance` is a random
+/// number from 0 to 1.
+fn doubled((first_ms, max_ms): (u64, u64), times: u32, chance: f64) -> Duration {
+    Duration::from_millis(first_ms.saturating_mul(1 << times.min(16)).min(max_ms)).mul_f64(0.75 + chance / 2.0)
+}
+
+/// Returns the wait after `failures` dials without an answer.
+pub(super) fn pause(failures: u32, chance: f64) -> Duration {
+    doubled((REDIAL_FIRST_MS, REDIAL_MAX_MS), failures, chance)
+}
+
+/// The outcome of the last attempt to connect with a peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Setback {
+    pub(super) at: Instant,
+    pub(super) is_refusal: bool,
+    /// End of the wait for a node that lacks paths.
+    pub(super) soon: Instant,
+    /// End of the wait for any other node.
+    pub(super) late: Instant,
+}
+
+impl Setback {
+    pub(super) fn loss(short_stays: u32, at: Instant, chance: f64) -> Self {
+        let soon = at + pause(short_stays.saturating_sub(1), chance);
+        Self { at, is_refusal: false, soon, late: soon }
+    }
+
+    pub(super) fn failure(failures: u32, at: Instant, chance: f64) -> Self {
+        Self {
+            at,
+            is_refusal: false,
+            soon: at + pause(failures, chance),
+            late: at + doubled(PATIENT_WAITS_MS, 0, chance),
+        }
+    }
+
+    pub(super) fn refusal(short_stays: u32, at: Instant, chance: f64) -> Self {
+        let after = |waits| at + doubled(waits, short_stays.saturating_sub(1), chance);
+        Self { at, is_refusal: true, soon: after(NEEDY_WAITS_MS), late: after(PATIENT_WAITS_MS) }
+    }
+
+    pub(super) fn is_over(&self, is_needy: bool, now: Instant) -> bool {
+        now >= if is_needy { self.soon } else { self.late }
+    }
+}

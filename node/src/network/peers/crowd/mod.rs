@@ -1,0 +1,144 @@
+//! Tests of many peer managers together (`SPEC.md` N-18, N-19, N-36).
+
+mod launch;
+mod world;
+
+use crate::bounds::PEERS_WANTED;
+use std::collections::BTreeSet;
+use std::time::Instant;
+use timecoin_protocol::engine::Offence;
+use world::{AT_HOME, Kind, PUBLIC, World};
+
+const SMALL: Kind = Kind { places: 8, ..PUBLIC };
+
+/// Starts nodes one after the other, and returns their numbers.
+fn arrive(world: &mut World, count: usize, kind: Kind, seeds: &[usize]) -> Vec<usize> {
+    let start = |_| {
+        let node = world.add(kind, seeds);
+        world.run(2);
+        node
+    };
+    (0..count).map(start).collect()
+}
+
+fn have_votes(world: &World, nodes: &[usize]) -> bool {
+    nodes.iter().all(|node| world.nodes[*node].hops.is_some())
+}
+
+#[test]
+fn a_follower_keeps_all_of_eight_validators_and_few_of_more_n_18() {
+    for validators in [PEERS_WANTED, 20] {
+        let mut world = World::new(1, validators, PUBLIC);
+        let public = arrive(&mut world, 10, PUBLIC, &[0]);
+        let seeds = if validators == PEERS_WANTED { public } else { Vec::from_iter(0..validators) };
+        let follower = world.add(AT_HOME, &seeds);
+        world.run(40);
+        let peers = world.lasting(follower);
+        assert!(peers.len() == PEERS_WANTED && peers.iter().all(|peer| *peer < validators), "{peers:?}");
+        assert_eq!(world.nodes[follower].manager.needs_relays(), validators > PEERS_WANTED);
+    }
+}
+
+#[test]
+fn newcomers_displace_no_validator_no_outbound_peer_and_not_the_older_half_n_19() {
+    let mut world = World::new(2, 3, SMALL);
+    let seed = arrive(&mut world, 1, SMALL, &[0])[0];
+    // These have every reason to be evicted, and the newcomers every reason to be admitted.
+    let early = arrive(&mut world, 8, Kind { subnet: Some(1), ..AT_HOME }, &[seed]);
+    let safe: BTreeSet<usize> = (0..3).chain(early[..4].iter().copied()).collect();
+    for _ in 0..30 {
+        arrive(&mut world, 1, SMALL, &[seed]);
+        assert!(world.lasting(seed).is_superset(&safe));
+        assert!(world.nodes[seed].manager.residents().count() <= SMALL.places);
+    }
+    assert!(early[4..].iter().all(|node| !world.lasting(seed).contains(node)));
+    assert!(have_votes(&world, &early), "the evicted have found other nodes");
+}
+
+/// Regression test: 256 identities from one address locked out all others.
+#[test]
+fn an_offender_goes_first_and_then_one_of_a_crowded_subnet_n_19() {
+    let mut world = World::new(3, 1, SMALL);
+    let crowd = arrive(&mut world, 8, Kind { subnet: Some(1), ..AT_HOME }, &[0]);
+    let offender = world.id(crowd[0]);
+    world.nodes[0].manager.penalize(offender, Offence::InvalidVote, Instant::now());
+    let first = arrive(&mut world, 1, AT_HOME, &[0]);
+    world.run(2);
+    assert!(have_votes(&world, &first) && have_votes(&world, &crowd[1..]) && !have_votes(&world, &crowd[..1]));
+    let second = arrive(&mut world, 1, AT_HOME, &[0]);
+    world.run(2);
+    assert!(have_votes(&world, &[first[0], second[0]]));
+}
+
+#[test]
+fn a_public_node_reopens_a_full_network_and_only_it_is_named_to_newcomers_n_18_n_19() {
+    let mut world = World::new(4, 1, SMALL);
+    let at_home = arrive(&mut world, 12, AT_HOME, &[0]);
+    assert!(have_votes(&world, &at_home[..8]) && !have_votes(&world, &at_home[8..]));
+    let public = world.add(PUBLIC, &[0]);
+    world.run(45);
+    assert!(have_votes(&world, &at_home));
+    assert_eq!(world.nodes[0].routes, [public].into());
+    world.kill(public);
+    world.run(16);
+    assert_eq!(world.nodes[0].routes, [].into());
+}
+
+#[test]
+fn a_refused_node_waits_longer_each_time_and_far_longer_if_it_has_other_paths_n_18() {
+    for (validators, visits) in [(1, 15..=25), (3, 3..=4)] {
+        let mut world = World::new(5, validators, PUBLIC);
+        world.nodes[0].manager.peers_max = 1;
+        arrive(&mut world, 1, AT_HOME, &[0]);
+        let before = world.nodes[0].accepted;
+        world.add(AT_HOME, &[0]);
+        world.run(600);
+        let made = world.nodes[0].accepted - before;
+        assert!(visits.contains(&made), "{made} visits beside {validators} validators");
+    }
+}
+
+#[test]
+#[ignore = "in the full tier"]
+fn a_group_that_was_cut_off_notices_that_and_heals_n_18() {
+    let mut world = World::new(6, 10, PUBLIC);
+    let group = arrive(&mut world, 30, PUBLIC, &[0]);
+    world.isolate(&group);
+    world.run(5);
+    assert!(group.iter().all(|node| world.nodes[*node].manager.hops_without(None).is_none()));
+    world.run(100);
+    assert!(group.iter().all(|node| world.lasting(*node).len() >= PEERS_WANTED));
+    world.isolate(&[]);
+    world.run(20);
+    assert!(have_votes(&world, &group));
+}
+
+#[test]
+fn relays_that_withhold_votes_are_replaced_n_36() {
+    let mut world = World::new(7, 1, PUBLIC);
+    let liars = arrive(&mut world, 2, Kind { withholds: true, ..PUBLIC }, &[0]);
+    world.nodes[0].kind.is_public = false;
+    let follower = arrive(&mut world, 1, AT_HOME, &liars);
+    world.run(2);
+    assert!(world.nodes[follower[0]].manager.hops_without(None).is_some() && !have_votes(&world, &follower));
+    world.nodes[0].kind.is_public = true;
+    arrive(&mut world, 1, PUBLIC, &[0]);
+    world.nodes[0].kind.is_public = false;
+    world.run(25);
+    assert_eq!(world.nodes[follower[0]].hops, Some(2));
+}
+
+#[test]
+fn a_follower_that_bonds_is_admitted_by_all_full_validators_n_19() {
+    let mut world = World::new(8, 10, SMALL);
+    let edge = world.add(AT_HOME, &[0]);
+    world.isolate(&[edge]);
+    arrive(&mut world, 20, AT_HOME, &[0]);
+    world.isolate(&[]);
+    world.run(30);
+    assert!((0..10).all(|node| world.nodes[node].manager.residents().count() == SMALL.places));
+    assert!(world.lasting(edge).len() < 5);
+    world.bond();
+    world.run(4);
+    assert_eq!(world.lasting(edge), (0..10).collect());
+}

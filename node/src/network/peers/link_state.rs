@@ -1,0 +1,116 @@
+//! The state that a node tells each of its peers (`SPEC.md` N-46), as in a distance-vector routing protocol.
+//!
+//! A message always holds the whole state, so the next one repairs a loss. All of it is the peer's claim. It decides
+//! only among peers that the limits treat alike, and a relay is also judged by what it delivers.
+
+use super::table::Peer;
+use super::{Action, PeerManager};
+use bincode::{Decode, Encode};
+use libp2p::PeerId;
+use std::time::{Duration, Instant};
+
+/// Number of paths to the validators from which a node needs no further one urgently.
+pub(super) const PATHS_MIN: u8 = 2;
+/// Interval at which an unchanged state is repeated, since an overloaded connection drops messages.
+const REPEAT: Duration = Duration::from_secs(30);
+
+/// A node's state, as it concerns one peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(in crate::network) struct LinkState {
+    /// Number of hops in which votes reach the sender other than through the recipient, or `None` if they do not.
+    pub(super) hops: Option<u8>,
+    /// Number of the sender's other paths to the validators, up to [`PATHS_MIN`].
+    pub(super) other_paths: u8,
+    /// Whether the sender has no place for the recipient, and will hang up.
+    pub(super) is_full: bool,
+    pub(super) offer: Offer,
+    /// Present while the sender relays to the recipient. It changes whenever the sender may have missed votes (P-10).
+    pub(super) feed: Option<u32>,
+    /// Whether the sender can do without the prevotes of round 0.
+    pub(in crate::network) is_lean: bool,
+    /// Whether the sender gets all gossip from its relays, and wants none through a mesh.
+    pub(super) is_off_mesh: bool,
+    /// Whether the sender asks for the announcements that the recipient has stored (N-34).
+    pub(super) wants_announcements: bool,
+}
+
+/// A node's capacity as a relay for one peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(super) enum Offer {
+    /// It hears no votes itself, or has no bandwidth left.
+    #[default]
+    Nothing,
+    /// It serves the peer, which should prefer a relay with fewer subscribers.
+    Busy,
+    Free,
+}
+
+impl PeerManager {
+    pub(in crate::network) fn on_link_state(&mut self, id: PeerId, state: LinkState, now: Instant) {
+        let Some(peer) = self.peers.peer_mut(&id) else { return };
+        let before = peer.state.replace(state);
+        if before.is_none() {
+            self.actions.push_back(Action::Greet(id));
+            self.actions.extend(state.wants_announcements.then_some(Action::SendAnnouncements(id)));
+        }
+        // A path that grows longer has been lost, and the new one may lead in a circle.
+        let is_longer = |before: LinkState| state.hops.unwrap_or(u8::MAX) > before.hops.unwrap_or(u8::MAX);
+        if before.is_some_and(|before| before.feed != state.feed || is_longer(before)) {
+            self.relays.interrupt(&id);
+        }
+        if before != Some(state) {
+            self.review_soon(now);
+        }
+    }
+
+    /// Notes that a peer may not have received this node's state.
+    pub(in crate::network) fn tell_again(&mut self, id: &PeerId) {
+        if let Some(peer) = self.peers.peer_mut(id) {
+            peer.told = None;
+        }
+    }
+
+    /// Returns whether a peer was asked for its announcements, and has not sent them before.
+    pub(in crate::network) fn takes_announcements(&mut self, id: &PeerId) -> bool {
+        self.peers.peer_mut(id).is_some_and(|peer| std::mem::take(&mut peer.owes_announcements))
+    }
+
+    /// Returns whether a peer has not sent its own announcement before.
+    pub(in crate::network) fn takes_greeting(&mut self, id: &PeerId) -> bool {
+        self.peers.peer_mut(id).is_some_and(|peer| !std::mem::replace(&mut peer.has_greeted, true))
+    }
+
+    /// Sends its state to each peer for which that has changed.
+    pub(super) fn tell_peers(&mut self, now: Instant) {
+        let paths: Vec<PeerId> = self.paths().take(usize::from(PATHS_MIN) + 1).collect();
+        let is_undecided = |peer: &Peer| !peer.inbound && peer.has_link_state && peer.state.is_none_or(|it| it.is_full);
+        let undecided: Vec<_> =
+            self.peers.iter().filter(|(_, peer)| is_undecided(peer)).map(|(id, peer)| (peer.connected, *id)).collect();
+        let is_lean = self.is_lean();
+        let is_off_mesh = self.is_off_mesh();
+        let breaks = self.extras.handles.reception.breaks();
+        let mut due = Vec::new();
+        for (id, peer) in self.peers.iter().filter(|(_, peer)| peer.has_link_state && peer.takes_part_in_gossip()) {
+            // Earlier visits count as paths. Otherwise all full nodes that a newcomer visits would evict for it.
+            let earlier = undecided.iter().filter(|other| **other < (peer.connected, *id)).count();
+            let others = paths.iter().filter(|other| *other != id).count() + earlier;
+            let state = LinkState {
+                hops: self.hops_without(Some(id)),
+                other_paths: u8::try_from(others).unwrap_or(u8::MAX).min(PATHS_MIN),
+                is_full: peer.is_visitor(),
+                offer: breaks.map_or(Offer::Nothing, |_| self.takers.offer(id, self.is_important(id))),
+                feed: breaks.filter(|_| self.takers.is_served(id)),
+                is_lean,
+                is_off_mesh: is_off_mesh && !self.is_reserved(id),
+                wants_announcements: peer.owes_announcements,
+            };
+            if peer.told.is_none_or(|(told, at)| told != state || now >= at + REPEAT) {
+                due.push((*id, state));
+            }
+        }
+        for (id, state) in due {
+            self.peers.peer_mut(&id).into_iter().for_each(|peer| peer.told = Some((state, now)));
+            self.actions.push_back(Action::Tell(id, state));
+        }
+    }
+}
