@@ -8,7 +8,7 @@ use std::path::Path;
 use timecoin_harness::socket::body;
 use timecoin_harness::{NetworkDirectory, Node, Process, block_on, command, http};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
-use timecoin_protocol::amount::{Amount, format_time};
+use timecoin_protocol::amount::UNITS_PER_TIME;
 
 const FIRST: &str = "dtime1qr8fs9lhha2wensjh2fs6shayhssfm70kc9c8vla";
 
@@ -58,7 +58,7 @@ fn visitors_who_wait_share_a_payment_as_far_as_the_money_goes() {
     let mnemonic = network.path("mnemonic.txt");
     // The faucet gives away the money of ten equal accounts, which does for 39 visitors after the fees.
     let units = balance(&Faucet::start(node.rpc(), &mnemonic, &[]).refill) / 4;
-    let faucet = Faucet::start(node.rpc(), &mnemonic, &["--amount", &format_time(Amount(units))]);
+    let faucet = Faucet::start(node.rpc(), &mnemonic, &["--amount", &(units / UNITS_PER_TIME).to_string()]);
     let host = faucet.host.as_str();
     let visit = |number: u8| {
         let address = address_text(&Owner([number; 20]), NetworkKind::Devnet);

@@ -2,7 +2,7 @@
 //!
 //! A node wants [`PEERS_WANTED`] *paths*: peers of its own choice, or validators, through which votes arrive. A peer
 //! that has no path itself does not count, so a group that is cut off keeps dialling until one of them gets out. Among the
-//! paths should be all validators if they are few, which saves a hop, and otherwise one, whose identity no stranger can
+//! paths should be all validators if they are few, which saves a hop, and otherwise one or two, whose identity no stranger can
 //! fake. A node without a vote closes what it has beyond that, since each connection takes a place from a newcomer.
 
 use super::link_state::PATHS_MIN;
@@ -38,7 +38,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 pub(super) struct Seeking {
     searched_at: Option<Instant>,
     search_pause: Duration,
-    anchor_at: Option<Instant>,
+    anchored_at: Option<Instant>,
     replace_at: Option<Instant>,
     resume_at: Option<Instant>,
 }
@@ -151,7 +151,8 @@ impl PeerManager {
 
     /// Dials and searches for the paths that are missing, or closes one that is surplus.
     pub(super) fn seek_paths(&mut self, now: Instant) {
-        let paths = self.paths().count();
+        let spare_validators = self.spare_validators();
+        let paths = self.paths().count() - spare_validators;
         let is_needy = paths < usize::from(PATHS_MIN);
         let pinned = self.pinned();
         let seeds: Vec<PeerId> = self.book.bootstrap_peers().filter(|_| is_needy).collect();
@@ -161,11 +162,24 @@ impl PeerManager {
 
         let outbound =
             self.peers.iter().filter(|(_, peer)| !peer.inbound && peer.identified && !peer.is_leaving).count();
-        if paths < PEERS_WANTED && outbound < OUTBOUND_MAX {
+        let is_growing = paths < PEERS_WANTED && outbound - spare_validators.min(outbound) < OUTBOUND_MAX;
+        if is_growing {
             self.add_paths(PEERS_WANTED - paths, is_needy, now);
-        } else if outbound > PEERS_WANTED {
+        }
+        if spare_validators > 0 || (!is_growing && outbound > PEERS_WANTED) {
             self.close_surplus(paths, &pinned, now);
         }
+    }
+
+    /// Returns the number of validators beyond those that a follower of many may keep. They do not count as paths, so
+    /// that the crowd carries itself, and a validator's cost does not grow with it.
+    fn spare_validators(&self) -> usize {
+        // A sentry carries circuits. Without blocks, a node looks for validators on purpose (N-35).
+        if !self.is_distant() || !self.extras.reserved.is_empty() || self.extras.handles.reception.lacks_blocks() {
+            return 0;
+        }
+        let is_dialled = |id: &PeerId| self.peers.peer(id).is_some_and(|peer| !peer.inbound);
+        self.paths().filter(|id| self.is_validator(id) && is_dialled(id)).count().saturating_sub(usize::from(PATHS_MIN))
     }
 
     /// Dials validators for a follower. A validator's dials of the others have a schedule of their own (N-35).
@@ -177,12 +191,14 @@ impl PeerManager {
         if !self.is_distant() {
             return validators.iter().for_each(|peer| self.try_peer(*peer, is_needy, now));
         }
-        if self.seeking.anchor_at > Some(now) || self.peers.ids().any(|peer| validators.contains(&peer)) {
+        let pause = if is_needy { DIAL_PATIENCE } else { ANCHOR_INTERVAL };
+        let has_anchor = !is_needy && self.peers.ids().any(|peer| validators.contains(&peer));
+        if has_anchor || self.seeking.anchored_at.is_some_and(|at| now < at + pause) {
             return;
         }
         let rested = validators.iter().filter(|peer| self.may_dial(peer, is_needy, now));
         if let Some(peer) = rested.min_by_key(|peer| (self.book.tried_at(peer), self.lot(peer))) {
-            self.seeking.anchor_at = Some(now + ANCHOR_INTERVAL);
+            self.seeking.anchored_at = Some(now);
             self.try_peer(*peer, is_needy, now);
         }
     }
@@ -198,11 +214,10 @@ impl PeerManager {
         let mut subnets: HashSet<_> = outbound().map(|peer| subnet(&peer.address)).collect();
         for _ in greeting + dialling..missing {
             let rested = self.book.candidates().filter(|(peer, _)| self.may_dial(peer, is_needy, now));
-            let rested = rested.filter(|(peer, _)| !self.is_colleague(peer) && self.admits(peer, false));
-            // One operator rarely has many subnets. Validators come last, so that the crowd carries itself.
-            let best = rested.min_by_key(|(peer, subnet)| {
-                (self.book.setbacks(peer), subnets.contains(subnet), self.is_validator(peer), self.lot(peer))
-            });
+            let rested = rested.filter(|(peer, _)| !self.is_validator(peer) && self.admits(peer, false));
+            // One operator rarely has many subnets.
+            let best = rested
+                .min_by_key(|(peer, subnet)| (self.book.setbacks(peer), subnets.contains(subnet), self.lot(peer)));
             let Some((peer, subnet)) = best else { return };
             subnets.insert(subnet);
             self.try_peer(peer, is_needy, now);
@@ -222,22 +237,23 @@ impl PeerManager {
 
     /// Closes the least useful outbound connection, if this node can spare it.
     fn close_surplus(&mut self, paths: usize, pinned: &HashSet<PeerId>, now: Instant) {
-        // While all validators are away, no peer is better than another, so replacements are rare.
-        let must_wait = paths < PEERS_WANTED && self.seeking.replace_at > Some(now);
         // A validator's connections may carry circuits (N-39).
-        if self.is_validating() || !self.searches || must_wait {
+        if self.is_validating() || !self.searches {
             return;
         }
-        // A sentry carries circuits too. Without blocks, a node looks for validators on purpose (N-35).
-        let keeps_validators = !self.is_distant()
-            || !self.extras.reserved.is_empty()
-            || self.extras.handles.reception.lacks_blocks()
-            || self.paths().filter(|peer| self.is_validator(peer)).count() <= 1;
+        let has_spare_validators = self.spare_validators() > 0;
+        // While all validators are away, no peer is better than another, so replacements are rare.
+        let may_replace = paths >= PEERS_WANTED || (!has_spare_validators && self.seeking.replace_at <= Some(now));
         let is_spare = |id: &PeerId, peer: &Peer| {
-            let is_kept = if self.is_validator(id) { keeps_validators } else { self.book.is_wanted(id) };
-            let is_needed = self.hops_of(id, peer).is_some() && (paths <= PEERS_WANTED || self.relays.contains(id));
+            let is_surplus = match self.hops_of(id, peer) {
+                Some(_) if self.relays.contains(id) => false,
+                _ if self.is_validator(id) => has_spare_validators,
+                _ if self.book.is_wanted(id) => false,
+                Some(_) => paths > PEERS_WANTED,
+                None => may_replace,
+            };
             let is_settled = peer.identified && !peer.is_leaving && now >= peer.connected + SETTLE_TIME;
-            !peer.inbound && is_settled && !is_kept && !is_needed && !pinned.contains(id)
+            !peer.inbound && is_settled && is_surplus && !pinned.contains(id)
         };
         let worst = self.peers.iter().filter(|(id, peer)| is_spare(id, peer)).max_by_key(|(id, peer)| {
             (!self.takers.is_served(id), self.hops_of(id, peer).is_none(), self.is_important(id), self.lot(id))

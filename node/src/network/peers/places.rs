@@ -132,8 +132,10 @@ impl PeerManager {
             let is_safe = *seniority < self.peers_max.div_ceil(2) && !reasons.is_unidentified && reasons.penalty == 0;
             !is_safe && !self.is_important(id)
         });
-        // By lot among equals. If the newest went, all full nodes would evict the same peer.
-        exposed.map(|(_, judged)| judged).max_by_key(|(reasons, id)| (*reasons, self.lot(id)))
+        // A subscriber would lose the most. Beyond that a lot decides: if the newest went, all full nodes would evict the same peer.
+        exposed
+            .map(|(_, judged)| judged)
+            .max_by_key(|(reasons, id)| (*reasons, !self.takers.is_served(id), self.lot(id)))
     }
 
     fn dispensability(&self, id: &PeerId, peer: &Peer, crowds: &Crowds, now: Instant) -> Dispensability {

@@ -5,6 +5,7 @@
 //! through that peer, and [`HOPS_MAX`] counts as no path at all.
 
 use super::link_state::Offer;
+use super::places::VISIT;
 use super::table::Peer;
 use super::takers::Claim;
 use super::{Action, PeerManager};
@@ -54,6 +55,8 @@ pub(super) struct Relays {
     givers: Vec<Giver>,
     changed_at: Option<Instant>,
     last_feed: u64,
+    /// The last review at which this follower was a validator's visitor, if that is recent.
+    visited_at: Option<Instant>,
 }
 
 impl Relays {
@@ -106,7 +109,7 @@ impl PeerManager {
     }
 
     pub(in crate::network) fn needs_relays(&self) -> bool {
-        self.relay_needs.is_needed() || self.is_distant()
+        self.relay_needs.is_needed() || self.is_distant() || self.relays.visited_at.is_some()
     }
 
     /// Returns whether neither this node nor one that depends on it takes part in the rounds of blocks.
@@ -190,6 +193,10 @@ impl PeerManager {
     /// Replaces relays that have failed, and now and then one for which there is a better.
     pub(super) fn choose_relays(&mut self, now: Instant) {
         let before: Vec<PeerId> = self.relays.peers().collect();
+        // The rest of the node notices that it lacks a validator only a second after the visit has ended.
+        let is_host = |(id, peer): (&PeerId, &Peer)| peer.state.is_some_and(|it| it.is_full) && self.is_validator(id);
+        let is_visiting = !self.is_validating() && self.peers.iter().any(is_host);
+        self.relays.visited_at = is_visiting.then_some(now).or(self.relays.visited_at.filter(|at| now < *at + VISIT));
         self.drop_failed_relays(now);
         if self.needs_relays() {
             self.drop_inferior_relay(now);

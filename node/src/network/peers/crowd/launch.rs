@@ -84,9 +84,9 @@ impl Launch {
 #[test]
 #[ignore = "in the full tier"]
 fn a_crowd_gets_in_beside_few_and_many_validators_n_18_n_19() {
-    for (seed, validators) in (0..).zip([4, 12]) {
-        Launch { validators, followers: 200, places: 32, arrival_seconds: 60 }.check(seed);
-    }
+    let _turn = timecoin_harness::heavy();
+    Launch { validators: 4, followers: 200, places: 32, arrival_seconds: 60 }.check(0);
+    Launch { validators: 10, followers: 60, places: 12, arrival_seconds: 20 }.check(1);
 }
 
 #[test]

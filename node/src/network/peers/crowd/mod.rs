@@ -22,11 +22,11 @@ fn arrive(world: &mut World, count: usize, kind: Kind, seeds: &[usize]) -> Vec<u
 }
 
 fn have_votes(world: &World, nodes: &[usize]) -> bool {
-    nodes.iter().all(|node| world.nodes[*node].hops.is_some())
+    nodes.iter().all(|node| world.nodes[*node].hops.is_some() && !world.lasting(*node).is_empty())
 }
 
 #[test]
-fn a_follower_keeps_all_of_eight_validators_and_few_of_more_n_18() {
+fn a_follower_keeps_all_of_eight_validators_and_two_of_more_n_18() {
     for validators in [PEERS_WANTED, 20] {
         let mut world = World::new(1, validators, PUBLIC);
         let public = arrive(&mut world, 10, PUBLIC, &[0]);
@@ -34,7 +34,8 @@ fn a_follower_keeps_all_of_eight_validators_and_few_of_more_n_18() {
         let follower = world.add(AT_HOME, &seeds);
         world.run(40);
         let peers = world.lasting(follower);
-        assert!(peers.len() == PEERS_WANTED && peers.iter().all(|peer| *peer < validators), "{peers:?}");
+        let direct = peers.iter().filter(|peer| **peer < validators).count();
+        assert_eq!((peers.len(), direct), (PEERS_WANTED, if validators == PEERS_WANTED { validators } else { 2 }));
         assert_eq!(world.nodes[follower].manager.needs_relays(), validators > PEERS_WANTED);
     }
 }
@@ -129,11 +130,12 @@ fn relays_that_withhold_votes_are_replaced_n_36() {
 }
 
 #[test]
+#[ignore = "in the full tier"]
 fn a_follower_that_bonds_is_admitted_by_all_full_validators_n_19() {
     let mut world = World::new(8, 10, SMALL);
     let edge = world.add(AT_HOME, &[0]);
     world.isolate(&[edge]);
-    arrive(&mut world, 20, AT_HOME, &[0]);
+    arrive(&mut world, 45, AT_HOME, &[0]);
     world.isolate(&[]);
     world.run(30);
     assert!((0..10).all(|node| world.nodes[node].manager.residents().count() == SMALL.places));

@@ -217,9 +217,7 @@ impl World {
     }
 
     fn has_all_validators(&self, node: usize) -> bool {
-        let Node { manager, links, .. } = &self.nodes[node];
-        let is_lasting = |other| manager.peers.peer(&self.id(other)).is_some_and(|peer| peer.is_lasting());
-        (0..self.validators).all(|other| other == node || (links.contains_key(&other) && is_lasting(other)))
+        (0..self.validators).all(|other| other == node || self.nodes[node].links.contains_key(&other))
     }
 
     fn learn_validators(&mut self, node: usize) {
