@@ -4,7 +4,11 @@
 use crate::support::{TESTNET, testnet, timed};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use timecoin_harness::socket::body;
 use timecoin_harness::{NetworkDirectory, Node, Process, block_on, command, http};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -45,38 +49,96 @@ impl Faucet {
     }
 }
 
-/// Regression test: each visitor waited for the payments of all before, and was refused after 20 s.
-#[test]
-fn visitors_who_wait_share_a_payment_as_far_as_the_money_goes() {
+fn start_node() -> (NetworkDirectory, Node, SocketAddr) {
     let network = NetworkDirectory::with_blocks(1, 1_000, 600);
     let node = Node::start(network.timed("node-1").arg("--set=rpc.cookie_file="));
     node.await_ready();
     let server = node.rpc().trim_start_matches("http://").trim_end_matches('/').parse().unwrap();
-    let balance = |address: &str| {
-        block_on(http::post(server, &body("getbalance", json!([address])))).json()["result"]["final"].as_u64().unwrap()
-    };
-    let mnemonic = network.path("mnemonic.txt");
-    // The faucet gives away the money of ten equal accounts, which does for 39 visitors after the fees.
-    let units = balance(&Faucet::start(node.rpc(), &mnemonic, &[]).refill) / 4;
-    let faucet = Faucet::start(node.rpc(), &mnemonic, &["--amount", &(units / UNITS_PER_TIME).to_string()]);
-    let host = faucet.host.as_str();
+    (network, node, server)
+}
+
+fn balance(server: SocketAddr, address: &str) -> u64 {
+    block_on(http::post(server, &body("getbalance", json!([address])))).json()["result"]["final"].as_u64().unwrap()
+}
+
+/// Lets numbered visitors ask at once. Returns the address of each, and the answer.
+fn crowd(host: &str, numbers: impl Iterator<Item = u8>) -> Vec<(String, String)> {
     let visit = |number: u8| {
         let address = address_text(&Owner([number; 20]), NetworkKind::Devnet);
         let from = format!("X-Forwarded-For: 192.0.2.{number}\r\n");
-        let (status, answer) = request(host, "POST /", &from, &format!("address={address}"));
-        assert!(status == 200 || answer.contains("the faucet is empty"), "{answer}");
-        (address, answer.split_once(": payment ").map(|(_, txid)| txid.to_owned()))
+        let (_, answer) = request(host, "POST /", &from, &format!("address={address}"));
+        (address, answer)
     };
-    let visits: Vec<_> = std::thread::scope(|scope| {
-        let visitors: Vec<_> = (1..=60).map(|number| scope.spawn(move || visit(number))).collect();
+    std::thread::scope(|scope| {
+        let visitors: Vec<_> = numbers.map(|number| scope.spawn(move || visit(number))).collect();
         visitors.into_iter().map(|visitor| visitor.join().unwrap()).collect()
-    });
-    for (address, txid) in &visits {
-        assert_eq!(balance(address), if txid.is_some() { units } else { 0 });
+    })
+}
+
+/// Regression test: each visitor waited for the payments of all before, and was refused after 20 s.
+#[test]
+fn visitors_who_wait_share_a_payment_as_far_as_the_money_goes() {
+    let (network, node, server) = start_node();
+    let mnemonic = network.path("mnemonic.txt");
+    // The faucet gives away the money of ten equal accounts, which does for 39 visitors after the fees.
+    let units = balance(server, &Faucet::start(node.rpc(), &mnemonic, &[]).refill) / 4;
+    let faucet = Faucet::start(node.rpc(), &mnemonic, &["--amount", &(units / UNITS_PER_TIME).to_string()]);
+    let visits = crowd(&faucet.host, 1..=60);
+    for (address, answer) in &visits {
+        assert_eq!(
+            balance(server, address),
+            if answer.contains("the faucet is empty") { 0 } else { units },
+            "{answer}"
+        );
     }
-    let txids: Vec<&String> = visits.iter().filter_map(|(_, txid)| txid.as_ref()).collect();
+    let txids: Vec<&str> = visits.iter().filter_map(|(_, answer)| Some(answer.split_once(": payment ")?.1)).collect();
     assert_eq!(txids.len(), 39);
     assert!(BTreeSet::from_iter(&txids).len() < txids.len());
+}
+
+/// Forwards connections to a node. From the first payment on, its answers are lost until `is_cut` is cleared.
+fn failing_line(server: SocketAddr, is_cut: Arc<AtomicBool>) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let first_payment = Arc::new(Once::new());
+    let carry = move |mut from: TcpStream, mut to: TcpStream, has_answers: bool| {
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok(length @ 1..) = from.read(&mut buffer) {
+            if String::from_utf8_lossy(&buffer[..length]).contains("\"method\":\"send") {
+                first_payment.call_once(|| is_cut.store(true, Ordering::SeqCst));
+            }
+            if (has_answers && is_cut.load(Ordering::SeqCst)) || to.write_all(&buffer[..length]).is_err() {
+                break;
+            }
+        }
+        let _ = to.shutdown(Shutdown::Both);
+    };
+    std::thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(server) else { return };
+            let back = (far.try_clone().unwrap(), near.try_clone().unwrap(), true);
+            for (from, to, has_answers) in [back, (near, far, false)] {
+                let carry = carry.clone();
+                std::thread::spawn(move || carry(from, to, has_answers));
+            }
+        }
+    });
+    address
+}
+
+#[test]
+fn a_visitor_whose_payment_had_an_unknown_outcome_asks_again_beside_others_and_is_paid_once() {
+    let (network, _node, server) = start_node();
+    let is_cut = Arc::new(AtomicBool::new(false));
+    let line = failing_line(server, Arc::clone(&is_cut));
+    let faucet = Faucet::start(&format!("http://{line}"), &network.path("mnemonic.txt"), &["--amount", "1"]);
+    let (address, answer) = crowd(&faucet.host, 10..=10).remove(0);
+    assert!(answer.contains("try again later"), "{answer}");
+    assert_eq!(balance(server, &address), UNITS_PER_TIME);
+    is_cut.store(false, Ordering::SeqCst);
+    for (address, answer) in crowd(&faucet.host, 1..=20) {
+        assert!(answer.contains("sent to") && balance(server, &address) == UNITS_PER_TIME, "{answer}");
+    }
 }
 
 #[test]

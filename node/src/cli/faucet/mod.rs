@@ -97,7 +97,7 @@ impl Faucet {
 
     /// Pays the address in a form, at the request of `ip`. The address `wallet` asks for a voucher, and
     /// the answer is then a redirection to its link.
-    async fn claim(self: &Arc<Self>, form: &str, ip: IpAddr) -> (StatusCode, String) {
+    async fn claim(&self, form: &str, ip: IpAddr) -> (StatusCode, String) {
         let Some((_, text)) =
             form_urlencoded::parse(form.as_bytes()).find(|(name, text)| name == "address" && !text.is_empty())
         else {
@@ -119,7 +119,7 @@ impl Faucet {
     }
 
     /// Pays an owner within the limits. `text` names it in the answer.
-    async fn give(self: &Arc<Self>, owner: Owner, amount: Amount, text: &str, ip: IpAddr) -> (StatusCode, String) {
+    async fn give(&self, owner: Owner, amount: Amount, text: &str, ip: IpAddr) -> (StatusCode, String) {
         let Ok(_place) = self.waiting.try_acquire() else {
             return (StatusCode::SERVICE_UNAVAILABLE, "too many requests at once; try again in a minute".to_owned());
         };
@@ -133,7 +133,6 @@ impl Faucet {
         let (txid, doubt) = match self.pay_out((owner, amount)).await {
             Outcome::Final(txid) => (txid, ""),
             Outcome::Pending(txid) => (txid, ", but not final yet; the network may be paused"),
-            Outcome::Unknown(txid) => (txid, ", but the node has not confirmed that; the faucet keeps sending it"),
             Outcome::Failed { is_empty, reason } => {
                 self.limits().release(owner, ip);
                 // If this fails too, the claim returns at a restart, which is the safe side.
