@@ -143,6 +143,10 @@ impl GapDetector {
         let had_weak_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum);
         // The remaining validators may be cut off together with this node. Only a feed would say so.
         let has_lost_quorum = had_weak_quorum && !has_weak_quorum;
+        let retired = position.retired_feed.map(Source::Feed);
+        if self.sources.iter().any(|((_, source), since)| Some(*source) == retired && *since <= now) {
+            self.sources.values_mut().for_each(|since| *since = now);
+        }
         self.sources.retain(|(tag, source), _| {
             self.peers.peer(*tag).filter(|peer| !overflowed.contains(peer)).is_some_and(|peer| match source {
                 Source::Validator(key) => !has_lost_quorum && self.directory.node_of(key) == Some(peer),

@@ -91,6 +91,29 @@ fn a_seed_that_300_peers_have_filled_says_so_and_lets_newcomers_in_n_19() {
     assert!(seed.is_ready() && seed.metric("timecoin_peer_places_free") == 0);
 }
 
+/// Regression test: it left the validators before its relays counted, and was not current until the next block.
+#[test]
+#[ignore = "in the full tier"]
+fn a_follower_of_nine_validators_stays_current_while_it_leaves_all_but_two_p_10() {
+    timecoin_harness::await_room_for_cluster();
+    let network = NetworkDirectory::with_blocks(9, 10_000, 600);
+    let mut validators = vec![start(&network, "node-1", &[], &[])];
+    (2..=9).for_each(|number| validators.push(start(&network, &format!("node-{number}"), &[&validators[0]], &[])));
+    validators.iter().for_each(|validator| validator.await_height(1));
+    let closed = Port::reserve();
+    let at_home = format!("network.external={}", closed.listen());
+    let shop = start(&network, "shop", &Vec::from_iter(&validators), &[&at_home]);
+    let outbound = || shop.metric("timecoin_peers{direction=\"outbound\"}");
+    until("all validators", || outbound() > 2);
+    vouches_only_for(&shop, 0);
+    until("two validators", || {
+        let has_left = outbound() == 2;
+        assert_eq!(ask(&shop, "getbalance", json!([SHOP]))["current"], true);
+        has_left
+    });
+    pay(&network, &shop, "1");
+}
+
 /// Regression test: the follower kept its connection, and so vouched for a balance without the payment.
 #[test]
 #[ignore = "in the full tier"]

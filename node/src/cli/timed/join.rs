@@ -14,7 +14,7 @@ use timecoin_protocol::hash::GenesisHash;
 
 /// Maximum number of bootstrap addresses that are taken from a description.
 const DESCRIPTION_PEERS_MAX: usize = 16;
-/// Time for which peers that hang up are asked again.
+/// Time for which peers that hang up or time out are asked again.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// First and longest pause between these tries.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(8));
@@ -66,7 +66,7 @@ async fn ask_patiently(peers: &[Multiaddr], warn: impl Fn(&str)) -> Vec<Vec<(Mul
     loop {
         let outcomes = join_all(peers.iter().map(fetch_descriptions)).await;
         let is_over = began.elapsed() >= PATIENCE || outcomes.iter().flatten().any(|(_, outcome)| outcome.is_ok());
-        let refusal = outcomes.iter().flatten().find(|(_, outcome)| matches!(outcome, Err(FetchError::Refused(_))));
+        let refusal = outcomes.iter().flatten().find(|(_, outcome)| outcome.as_ref().is_err_and(FetchError::may_pass));
         let Some((address, Err(refusal))) = refusal.filter(|_| !is_over) else { return outcomes };
         if pause == PAUSES.0 {
             warn(&format!("{address}: {refusal}; trying again for a minute"));

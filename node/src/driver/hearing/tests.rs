@@ -112,6 +112,23 @@ fn breaks_of_both_relays_open_a_gap_unless_they_are_far_apart_p_10() {
     assert!(!is_unbroken(SOURCE_OVERLAP_MS, [None, None]), "one validator of four need not vote");
 }
 
+/// Regression test: a rolling restart of the validators took their followers out of service until the next block.
+#[test]
+fn a_new_relay_takes_over_at_once_from_a_validator_that_stops_in_good_order_p_10() {
+    let mut follower = Follower::new();
+    let [old, new] = [follower.validators[0], PeerId::random()];
+    follower.connect(&[new]);
+    follower.disconnect(&follower.validators[1..]);
+    follower.set_feeds(&[(old, Some(1))]);
+    assert!(!follower.is_unbroken());
+    follower.set_feeds(&[(old, Some(1)), (new, Some(2))]);
+    assert!(follower.is_unbroken());
+    follower.disconnect(&[old]);
+    let position = Position { feeds: [(new, Some(2))].into(), retired_feed: Some(1), ..Position::default() };
+    follower.detector.directory.view().swarm.position.store(Arc::new(position));
+    assert!(follower.is_unbroken());
+}
+
 /// Regression test: the new node took over from the dead connection, and the votes in between were lost unnoticed.
 #[test]
 fn validators_that_return_under_new_peer_ids_open_a_gap_p_10() {

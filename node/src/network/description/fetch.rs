@@ -23,6 +23,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Words of the errors with which a handshake ends when a node is at one of its limits (N-19). libp2p passes on only texts.
 const REFUSALS: [&str; 6] = ["reset", "broken pipe", "end of file", "closed", "aborted", "negotiation failed"];
+/// Words of the errors with which a handshake ends when it takes too long.
+const HANDSHAKE_TIMEOUTS: [&str; 2] = ["Timeout has been reached", "remote timed out"];
 
 /// The reason why a peer has not delivered a description.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +43,15 @@ pub(crate) enum FetchError {
     TooLong,
     #[error("its answer is malformed")]
     Malformed,
+}
+
+impl FetchError {
+    /// Returns whether a crowd at the peer could be the cause, so that another try may succeed.
+    pub(crate) fn may_pass(&self) -> bool {
+        let is_timeout = |reason: &str| HANDSHAKE_TIMEOUTS.iter().any(|words| reason.contains(words));
+        matches!(self, Self::Refused(_) | Self::Silent)
+            || matches!(self, Self::Unreachable(reason) if is_timeout(reason))
+    }
 }
 
 impl From<DialError> for FetchError {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// ping. TCP alone takes minutes.
 const PING_SILENCE_MS_MAX: u64 = 2 * PING_INTERVAL_MS + 3 * PING_TIMEOUT_MS;
 /// Time within which a working connection answers a ping.
-const PROBE_TIME: Duration = Duration::from_millis(PING_INTERVAL_MS + PING_TIMEOUT_MS);
+pub(super) const PROBE_TIME: Duration = Duration::from_millis(PING_INTERVAL_MS + PING_TIMEOUT_MS);
 /// Maximum time between two connections whose dials have overlapped.
 const OVERLAP_MAX: Duration = Duration::from_millis(CONNECT_TIMEOUT_MS);
 

@@ -29,6 +29,7 @@
 //!
 //! The tests in `crowd/` run thousands of managers against each other.
 
+mod action;
 #[cfg(test)]
 mod crowd;
 pub(super) mod dial_errors;
@@ -40,6 +41,7 @@ mod outbound;
 mod penalties;
 mod places;
 mod position;
+mod publishing;
 mod quota;
 mod relays;
 mod routing;
@@ -47,6 +49,7 @@ mod rules;
 mod table;
 mod takers;
 
+pub(super) use action::Action;
 pub(super) use gate::Gate;
 pub(super) use link_state::LinkState;
 pub(super) use operator::Order;
@@ -66,8 +69,7 @@ use crate::bounds::PEERS_WANTED;
 use arc_swap::ArcSwap;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::ConnectionId;
-use libp2p::swarm::dial_opts::DialOpts;
-use libp2p::{Multiaddr, PeerId, identify, ping};
+use libp2p::{PeerId, identify, ping};
 use links::Excess;
 use outbound::Seeking;
 use penalties::Penalties;
@@ -77,7 +79,6 @@ use relays::Relays;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use table::{Peer, Peers};
 use takers::Takers;
@@ -87,33 +88,6 @@ use timecoin_protocol::engine::Offence;
 const REVIEW_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of a node's first peers that it asks for their stored announcements (N-34).
 const INFORMANTS: usize = 3;
-
-/// A step that the behaviour takes for the [`PeerManager`].
-#[derive(Debug)]
-pub(super) enum Action {
-    Dial(DialOpts),
-    /// Close all connections with a peer.
-    Disconnect(PeerId),
-    Close(PeerId, ConnectionId),
-    Block(PeerId),
-    Unblock(PeerId),
-    /// Pass a peer's penalty points to gossipsub, and whether it [shares the mesh](PeerManager::shares_mesh).
-    Score(PeerId, u32),
-    /// Replace a peer's addresses in the routing table.
-    Route(PeerId, Vec<Multiaddr>),
-    /// Ask the peers of the routing table for other nodes.
-    Search,
-    /// Find out whether an inbound peer can be dialled.
-    DialBack(PeerId, Vec<Multiaddr>),
-    /// Begin or cease to take relayed votes from a peer.
-    Subscribe(PeerId, bool),
-    Tell(PeerId, LinkState),
-    /// Send this validator's announcement to a peer.
-    Greet(PeerId),
-    /// Send the stored announcements to a peer.
-    SendAnnouncements(PeerId),
-    Report(Event),
-}
 
 /// All peers that this node knows, connected or not.
 #[derive(Debug)]
@@ -331,6 +305,11 @@ impl PeerManager {
         // behind.
         self.actions.push_back(Action::Report(Event::PeerGone(peer)));
         self.actions.extend(gone.is_routed.then(|| Action::Route(peer, Vec::new())));
+        let is_orderly = self.is_validator(&peer) && !gone.links.are_silent(now);
+        if let Some(feed) = self.relays.feed_of(&peer).filter(|_| is_orderly) {
+            self.relays.retired_feed = Some(feed);
+            self.publish_position(); // the driver must know this when it misses the peer
+        }
         self.relays.interrupt(&peer);
         self.set_taker(peer, false, now);
         self.plan_redial(peer, &gone, now);
@@ -438,53 +417,6 @@ impl PeerManager {
         self.review(now);
     }
 
-    /// Refreshes what gossipsub and readers know of the peers. Call it after each tick.
-    pub(super) fn publish(&mut self, now: Instant) {
-        let (peers, penalties) = (&self.peers, &self.penalties);
-        self.actions.extend(peers.ids().map(|peer| Action::Score(peer, penalties.of(&peer, now))));
-        self.publish_peers(now);
-        self.publish_bootstrap();
-        self.extras.is_id_in_use.store(self.is_id_in_use(), Ordering::Relaxed);
-    }
-
-    /// Shows the connected peers to readers. The first few and the last do not wait for a tick, since they
-    /// decide whether the node is current.
-    fn publish_peers(&self, now: Instant) {
-        let penalty = |peer: &PeerId| self.penalties.of(peer, now);
-        self.snapshot.store(Arc::new(self.peers.snapshot(self.extras.keeps_other_peers, penalty)));
-    }
-
-    fn publish_position(&self) {
-        let telling = self.peers.iter().filter(|(_, peer)| peer.has_link_state);
-        // An earlier release does not say whether it serves this node.
-        let may_serve = |id: PeerId| {
-            self.relays.feed_of(&id).is_some() || self.peers.peer(&id).is_some_and(|peer| !peer.has_link_state)
-        };
-        self.extras.handles.position.store(Arc::new(Position {
-            places: self.peers_max,
-            free_places: self.peers_max.saturating_sub(self.residents().count()),
-            turned_away: self.turned_away,
-            is_distant: self.is_distant(),
-            is_unserved: self.needs_relays() && !self.relays.peers().any(may_serve),
-            feeds: telling.map(|(id, _)| (*id, self.relays.proven_feed_of(id))).collect(),
-        }));
-    }
-
-    /// Shows the bootstrap addresses and the added ones to readers.
-    fn publish_bootstrap(&self) {
-        let is_ready = |peer: &PeerId| self.peers.peer(peer).is_some_and(|peer| peer.ready);
-        self.bootstrap.store(Arc::new(self.book.bootstrap(is_ready)));
-    }
-
-    /// Shows this node's addresses to readers.
-    pub(super) fn publish_local_addresses(&self) {
-        let before = self.extras.handles.local_addresses.swap(Arc::new(self.book.own.clone()));
-        if let Some(learned) = self.book.own.learned().filter(|learned| before.learned().as_ref() != Some(learned)) {
-            let address = format!("{learned}/p2p/{}", self.own);
-            tracing::info!(address, "this node is behind NAT; others can join through it if its port is forwarded");
-        }
-    }
-
     /// Leaves one working connection with each peer (N-38).
     fn repair_connections(&mut self, now: Instant) {
         for (peer, excess) in self.peers.excess_links(&self.own, now) {
@@ -500,15 +432,6 @@ impl PeerManager {
             }
             self.actions.push_back(Action::Disconnect(peer));
         }
-    }
-
-    /// Returns whether most peers that this node dials stay connected to another node with its id.
-    ///
-    /// Peers send their subscriptions on the first connection with an id only, so a second node
-    /// with the same key never receives them. Inbound peers do not count: strangers choose them.
-    fn is_id_in_use(&self) -> bool {
-        let is_dialled = |peer: &PeerId| self.peers.peer(peer).is_some_and(|peer| !peer.inbound);
-        self.book.always_mute() > self.peers.gossiping().filter(is_dialled).count()
     }
 
     /// Disconnects a peer, and forgets it unless it is a bootstrap peer.

@@ -247,7 +247,7 @@ impl PeerManager {
         let is_spare = |id: &PeerId, peer: &Peer| {
             let is_surplus = match self.hops_of(id, peer) {
                 Some(_) if self.relays.contains(id) => false,
-                _ if self.is_validator(id) => has_spare_validators,
+                _ if self.is_validator(id) => has_spare_validators && self.relays.has_settled(now),
                 _ if self.book.is_wanted(id) => false,
                 Some(_) => paths > PEERS_WANTED,
                 None => may_replace,

@@ -18,6 +18,8 @@ pub(crate) struct Position {
     pub(crate) is_unserved: bool,
     /// The peers that tell their state (N-46). A relay that delivers has a number, which changes when it may have lost votes.
     pub(crate) feeds: HashMap<PeerId, Option<u64>>,
+    /// The last feed that is known to have worked until its end, as when a validator restarts.
+    pub(crate) retired_feed: Option<u64>,
 }
 
 /// The node's own account of what reaches it.

@@ -5,6 +5,7 @@
 //! through that peer, and [`HOPS_MAX`] counts as no path at all.
 
 use super::link_state::Offer;
+use super::links::PROBE_TIME;
 use super::places::VISIT;
 use super::table::Peer;
 use super::takers::Claim;
@@ -43,10 +44,17 @@ struct Giver {
     last: Instant,
     /// This node's height at that time.
     height: u64,
-    /// Whether it has sent any votes.
-    has_delivered: bool,
+    /// Time since which it counts as a source: its first votes, or its last break if that is later. A promise alone counts
+    /// only from a validator.
+    proven_at: Option<Instant>,
     /// A number that stays the same while the relay says that it has passed on all votes.
     feed: Option<u64>,
+}
+
+impl Giver {
+    fn is_settled(&self, now: Instant) -> bool {
+        self.proven_at.is_some_and(|at| now >= at + SETTLE_TIME)
+    }
 }
 
 /// This node's relays.
@@ -55,6 +63,8 @@ pub(super) struct Relays {
     givers: Vec<Giver>,
     changed_at: Option<Instant>,
     last_feed: u64,
+    /// The last feed that a validator has ended in good order, and so without a break before its end.
+    pub(super) retired_feed: Option<u64>,
     /// The last review at which this follower was a validator's visitor, if that is recent.
     visited_at: Option<Instant>,
 }
@@ -74,7 +84,12 @@ impl Relays {
 
     /// Returns the feed of a relay that has shown that it is more than a promise.
     pub(super) fn proven_feed_of(&self, peer: &PeerId) -> Option<u64> {
-        self.givers.iter().find(|giver| giver.peer == *peer && giver.has_delivered)?.feed
+        self.givers.iter().find(|giver| giver.peer == *peer && giver.proven_at.is_some())?.feed
+    }
+
+    /// Returns whether a relay is enough as the only source of votes (P-10).
+    pub(super) fn has_settled(&self, now: Instant) -> bool {
+        self.givers.iter().any(|giver| giver.is_settled(now))
     }
 
     /// Notes that votes of a relay may have been lost.
@@ -159,11 +174,11 @@ impl PeerManager {
     pub(in crate::network) fn on_relayed(&mut self, id: &PeerId, now: Instant) {
         if let Some(giver) = self.relays.givers.iter_mut().find(|giver| giver.peer == *id) {
             giver.last = now;
-            let is_first = !std::mem::replace(&mut giver.has_delivered, true);
+            let is_first = giver.proven_at.is_none();
+            giver.proven_at.get_or_insert(now);
             giver.height = self.extras.handles.reception.height();
             self.peers.peer_mut(id).into_iter().for_each(|peer| peer.silence = None);
             if is_first {
-                self.relays.changed_at = Some(now);
                 self.review_soon(now);
             }
         }
@@ -213,6 +228,7 @@ impl PeerManager {
             if state.is_some_and(|state| state.feed.is_some() && state.hops.is_some()) {
                 relays.last_feed += 1;
                 giver.feed = Some(relays.last_feed);
+                giver.proven_at = giver.proven_at.map(|_| now);
             }
         }
     }
@@ -226,10 +242,12 @@ impl PeerManager {
         }
         self.relays.givers.retain(|giver| {
             let Some(peer) = self.peers.peer_mut(&giver.peer).filter(|peer| peer.is_lasting()) else { return false };
-            let is_silent = now >= giver.last + patience;
+            // With slow blocks, pings show a frozen relay long before its votes are missed.
+            let is_frozen = peer.links.are_silent(now) && now >= giver.last + PROBE_TIME;
+            let is_silent = is_frozen || now >= giver.last + patience;
             if is_silent {
                 // The relay's last votes may have decided one block.
-                peer.silence = Some(Silence { noticed: now, has_withheld: height > giver.height + 1 });
+                peer.silence = Some(Silence { noticed: now, has_withheld: !is_frozen && height > giver.height + 1 });
             }
             !is_silent
         });
@@ -243,7 +261,7 @@ impl PeerManager {
         let Some((worst, id, other)) = [(first, second), (second, first)].into_iter().filter_map(rank).max() else {
             return;
         };
-        let is_settled = first.has_delivered && second.has_delivered && is_due(SETTLE_TIME);
+        let is_settled = first.is_settled(now) && second.is_settled(now);
         let is_better = |(best, _): (Rank, PeerId)| best.faults < worst.faults || (best < worst && is_settled);
         if is_due(REPLACE_INTERVAL) && (self.is_pointless(worst) || self.best_relay(Some(other)).is_some_and(is_better))
         {
@@ -254,9 +272,12 @@ impl PeerManager {
     fn add_relays(&mut self, now: Instant) {
         while self.relays.givers.len() < RELAYS {
             let other = self.relays.peers().next();
-            let Some((_, peer)) = self.best_relay(other).filter(|(rank, _)| !self.is_pointless(*rank)) else { return };
+            let Some((rank, peer)) = self.best_relay(other).filter(|(rank, _)| !self.is_pointless(*rank)) else {
+                return;
+            };
             let height = self.extras.handles.reception.height();
-            self.relays.givers.push(Giver { peer, last: now, height, has_delivered: false, feed: None });
+            let proven_at = (self.is_validator(&peer) && rank.faults.silent_at.is_none()).then_some(now);
+            self.relays.givers.push(Giver { peer, last: now, height, proven_at, feed: None });
             self.relays.changed_at = Some(now);
         }
     }

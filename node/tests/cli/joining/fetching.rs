@@ -99,12 +99,15 @@ fn a_refused_newcomer_says_that_it_tries_again_and_gets_in_n_44() {
 }
 
 #[test]
-fn a_peer_that_always_hangs_up_is_given_up_after_a_minute_n_44() {
-    refused(
-        &Stranger::start(PROTOCOL, |_| Reply::HangUp).address,
-        5,
-        &["trying again for a minute", "nothing was written"],
-    );
+fn a_peer_that_always_hangs_up_or_ends_no_handshake_is_given_up_after_a_minute_n_44() {
+    let full = Stranger::start(PROTOCOL, |_| Reply::HangUp);
+    let overloaded = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = overloaded.local_addr().unwrap().port();
+    std::thread::scope(|scope| {
+        for address in [full.address.clone(), format!("{}@127.0.0.1:{port}", PeerId::random())] {
+            scope.spawn(move || refused(&address, 5, &["trying again for a minute", "nothing was written"]));
+        }
+    });
 }
 
 #[test]

@@ -114,6 +114,25 @@ fn a_group_that_was_cut_off_notices_that_and_heals_n_18() {
     assert!(have_votes(&world, &group));
 }
 
+/// Regression test: with slow blocks, they were kept until TCP gave up.
+#[test]
+fn relays_that_answer_no_pings_are_replaced_within_seconds_n_36() {
+    let mut world = World::new(9, 1, PUBLIC);
+    let public = arrive(&mut world, 3, PUBLIC, &[0]);
+    world.nodes[0].kind.is_public = false;
+    let follower = arrive(&mut world, 1, AT_HOME, &public)[0];
+    world.run(3);
+    for node in public {
+        if world.nodes[follower].manager.relays.contains(&world.id(node)) {
+            world.kill(node);
+        }
+    }
+    world.run(1);
+    assert!(!have_votes(&world, &[follower]));
+    world.run(6);
+    assert!(have_votes(&world, &[follower]));
+}
+
 #[test]
 fn relays_that_withhold_votes_are_replaced_n_36() {
     let mut world = World::new(7, 1, PUBLIC);

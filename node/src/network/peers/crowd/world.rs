@@ -288,6 +288,12 @@ impl World {
             let (id, address) = (self.id(other), self.nodes[other].address.clone());
             self.nodes[node].manager.dial(id, vec![address], now); // N-35
         }
+        for (peer, link) in self.nodes[node].links.clone() {
+            let id = self.id(peer);
+            if self.nodes[peer].is_running {
+                self.nodes[node].manager.peers.pinged(&id, link, Duration::ZERO, now);
+            }
+        }
         let manager = &mut self.nodes[node].manager;
         manager.relay_needs.set_own(lacks_votes);
         manager.extras.handles.reception.set_tip(self.now_ms / 1_000, false);
