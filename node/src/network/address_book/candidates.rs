@@ -38,10 +38,10 @@ impl AddressBook {
         idle.is_some_and(|known| known.setback.is_none_or(|setback| setback.is_over(is_needy, now)))
     }
 
-    /// Returns whether the wait after a peer's refusal still lasts.
-    pub(in crate::network) fn is_refusing(&self, peer: &PeerId, is_needy: bool, now: Instant) -> bool {
+    /// Returns whether even the short wait after a peer's refusal still lasts.
+    pub(in crate::network) fn is_refusing(&self, peer: &PeerId, now: Instant) -> bool {
         let setback = self.get(peer).and_then(|known| known.setback);
-        setback.is_some_and(|setback| setback.is_refusal && !setback.is_over(is_needy, now))
+        setback.is_some_and(|setback| setback.is_refusal && now < setback.soon)
     }
 
     /// Returns whether a peer was [asked for](Self::wanted), and has not refused since.

@@ -84,7 +84,7 @@ impl PeerManager {
 
     /// Dials a peer unless it is connected, banned or this node, or has just refused this node.
     pub(in crate::network) fn dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
-        let must_wait = !self.is_colleague(&peer) && self.book.is_refusing(&peer, true, now);
+        let must_wait = !self.is_colleague(&peer) && self.book.is_refusing(&peer, now);
         if !self.peers.contains(&peer) && !self.is_refused(&peer) && !must_wait {
             self.book.wanted(peer, addresses, now);
             self.make_dials(now);

@@ -23,7 +23,7 @@ const BUSY_HOPS: u8 = 2;
 /// Time after which a working relay or connection may be given up for a better one. The other relay counts as a source
 /// by then, so no gap opens (P-10).
 pub(super) const SETTLE_TIME: Duration = Duration::from_millis(SOURCE_OVERLAP_MS + 5_000);
-/// Minimum interval between replacements of relays that do not work.
+/// Minimum interval between replacements of relays.
 const REPLACE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time for which a silent relay is chosen last.
 const SILENCE_MEMORY: Duration = Duration::from_secs(300);
@@ -254,17 +254,18 @@ impl PeerManager {
     }
 
     fn drop_inferior_relay(&mut self, now: Instant) {
-        let is_due = |pause| self.relays.changed_at.is_none_or(|at| now >= at + pause);
+        let is_due = self.relays.changed_at.is_none_or(|at| now >= at + REPLACE_INTERVAL);
         let [first, second] = self.relays.givers.as_slice() else { return };
         let rank =
             |(one, other): (&Giver, &Giver)| Some((self.rank(&one.peer, Some(other.peer))?, one.peer, other.peer));
         let Some((worst, id, other)) = [(first, second), (second, first)].into_iter().filter_map(rank).max() else {
             return;
         };
-        let is_settled = first.is_settled(now) && second.is_settled(now);
-        let is_better = |(best, _): (Rank, PeerId)| best.faults < worst.faults || (best < worst && is_settled);
-        if is_due(REPLACE_INTERVAL) && (self.is_pointless(worst) || self.best_relay(Some(other)).is_some_and(is_better))
-        {
+        // Giving up a relay must not open a gap. One that is no source yet can go at any time.
+        let is_unproven = self.relays.givers.iter().any(|giver| giver.peer == id && giver.proven_at.is_none());
+        let can_go = is_unproven || (first.is_settled(now) && second.is_settled(now));
+        let is_better = |(best, _): (Rank, PeerId)| best.faults < worst.faults || (best < worst && can_go);
+        if is_due && (self.is_pointless(worst) || self.best_relay(Some(other)).is_some_and(is_better)) {
             self.relays.givers.retain(|giver| giver.peer != id);
         }
     }

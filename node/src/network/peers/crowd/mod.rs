@@ -40,6 +40,19 @@ fn a_follower_keeps_all_of_eight_validators_and_two_of_more_n_18() {
     }
 }
 
+/// Regression test: each arrival made the validators announce themselves to the whole network.
+#[test]
+fn a_newcomer_gets_the_stored_announcements_and_only_a_first_peer_causes_gossip_n_34() {
+    let mut world = World::new(10, 1, PUBLIC);
+    let mut seed = 0;
+    for is_first in [true, false] {
+        seed = arrive(&mut world, 1, PUBLIC, &[seed])[0];
+        world.run(2);
+        assert!(world.nodes[seed].manager.is_validator(&world.id(0)) && world.lasting(0).contains(&seed));
+        assert_eq!(world.nodes[0].manager.extras.handles.greetings.take_need_for_gossip(), is_first);
+    }
+}
+
 #[test]
 fn newcomers_displace_no_validator_no_outbound_peer_and_not_the_older_half_n_19() {
     let mut world = World::new(2, 3, SMALL);
