@@ -1,4 +1,4 @@
-//! Full nodes and relays, with real processes (`SPEC.md` N-19, N-36, P-10). Blocks are slow, so that they hide no fault.
+//! Full nodes and relays, with real processes (`SPEC.md` N-19, N-36, N-46, P-10). Slow blocks hide no fault.
 #![cfg(unix)]
 
 use crate::denials::{SHOP, ask, pay, start, vouches_only_for};
@@ -117,7 +117,7 @@ fn a_follower_of_nine_validators_stays_current_while_it_leaves_all_but_two_p_10(
 /// Regression test: the follower kept its connection, and so vouched for a balance without the payment.
 #[test]
 #[ignore = "in the full tier"]
-fn the_outage_of_a_relay_opens_a_gap_at_its_followers_p_10() {
+fn the_outage_of_a_relay_opens_a_gap_at_its_followers_n_46_p_10() {
     let network = NetworkDirectory::with_blocks(1, BLOCK_MS, 600);
     let validator = start(&network, "node-1", &[], &[]);
     let relay = start(&network, "relay", &[&validator], &[]);
