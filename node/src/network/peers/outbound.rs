@@ -152,7 +152,7 @@ impl PeerManager {
     /// Dials and searches for the paths that are missing, or closes one that is surplus.
     pub(super) fn seek_paths(&mut self, now: Instant) {
         let spare_validators = self.spare_validators();
-        let paths = self.paths().count() - spare_validators;
+        let paths = self.paths().count().saturating_sub(spare_validators);
         let is_needy = paths < usize::from(PATHS_MIN);
         let pinned = self.pinned();
         let seeds: Vec<PeerId> = self.book.bootstrap_peers().filter(|_| is_needy).collect();
@@ -162,7 +162,7 @@ impl PeerManager {
 
         let outbound =
             self.peers.iter().filter(|(_, peer)| !peer.inbound && peer.identified && !peer.is_leaving).count();
-        let is_growing = paths < PEERS_WANTED && outbound - spare_validators.min(outbound) < OUTBOUND_MAX;
+        let is_growing = paths < PEERS_WANTED && outbound.saturating_sub(spare_validators) < OUTBOUND_MAX;
         if is_growing {
             self.add_paths(PEERS_WANTED - paths, is_needy, now);
         }

@@ -111,7 +111,8 @@ impl PeerManager {
             (Some((mut newcomer, _, admitted)), Some((resident, evicted))) => {
                 let subnet_of = |id| self.peers.peer(id).map(|peer| subnet(&peer.address));
                 // The evicted peer would no longer be its neighbour.
-                newcomer.neighbours -= usize::from(subnet_of(&admitted) == subnet_of(&evicted));
+                newcomer.neighbours =
+                    newcomer.neighbours.saturating_sub(usize::from(subnet_of(&admitted) == subnet_of(&evicted)));
                 if newcomer >= resident {
                     return false;
                 }
