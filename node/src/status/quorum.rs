@@ -74,10 +74,13 @@ pub(crate) fn online(view: &View) -> impl Fn(&PublicKey) -> bool {
     let is_idle = !view.is_block_new(&state, now_ms);
     let fresh_ms = now_ms.saturating_sub(ANNOUNCEMENT_FRESH_MS);
     let idle_ms = if state.height.0 == 0 { 0 } else { state.time_ms.saturating_add(view.new_block_age_ms_max()) };
+    // A validator that has restarted since the last block could not vote yet. Once a block is overdue, only a later
+    // announcement counts, since the halt may be this validator's doing.
+    let excused_ms = if is_idle { idle_ms } else { state.time_ms };
     let is_audible = audible(view);
     move |key| {
         let is_announced = |since_ms: u64| view.masternodes.get(key).is_some_and(|node| node.announced_ms > since_ms);
-        let has_no_duty = || state.validators.index_of(key).is_none() || (is_idle && is_announced(idle_ms));
+        let has_no_duty = || state.validators.index_of(key).is_none() || is_announced(excused_ms);
         is_audible(key) || (is_distant && is_announced(fresh_ms) && has_no_duty())
     }
 }

@@ -24,9 +24,12 @@ const OUTBOUND_MAX: usize = PEERS_WANTED + 4;
 const DIAL_PATIENCE: Duration = Duration::from_secs(1);
 /// Interval at which a follower that has no validator among its peers tries another.
 const ANCHOR_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval at which a node that lacks paths exchanges a peer that has none either.
+const REPLACE_INTERVAL: Duration = Duration::from_secs(30);
 /// Time for which each refusal keeps a node from trying further peers, unless it lacks paths badly. Where most nodes
 /// are full, it would otherwise visit them all in a row.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(10);
+const REFUSAL_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// First interval between the searches of a node that lacks paths. It doubles up to [`SEARCH_PAUSE_MAX`].
 const SEARCH_PAUSE_FIRST: Duration = Duration::from_secs(1);
 const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -259,7 +262,7 @@ impl PeerManager {
             (!self.takers.is_served(id), self.hops_of(id, peer).is_none(), self.is_important(id), self.lot(id))
         });
         let Some(id) = worst.map(|(id, _)| *id) else { return };
-        self.seeking.replace_at = Some(now + ANCHOR_INTERVAL);
+        self.seeking.replace_at = Some(now + REPLACE_INTERVAL);
         self.peers.peer_mut(&id).into_iter().for_each(|peer| peer.is_leaving = true);
         self.actions.push_back(Action::Disconnect(id));
     }
@@ -322,7 +325,7 @@ impl PeerManager {
             if is_full {
                 self.explain(&Target::Peer(id), &address, "the node there is full");
                 let resume_at = self.seeking.resume_at.map_or(now, |at| at.max(now)) + REFUSAL_PAUSE;
-                self.seeking.resume_at = Some(resume_at.min(now + SEARCH_PAUSE_MAX));
+                self.seeking.resume_at = Some(resume_at.min(now + REFUSAL_PAUSE_MAX));
             }
             if is_full && self.paths().next().is_none() && self.book.setbacks(&id) <= 1 && self.book.is_bootstrap(&id) {
                 tracing::warn!(%address, "a bootstrap peer is full; trying the nodes that it names, and then it again");

@@ -24,6 +24,8 @@ const TIP_AGE_INTERVALS_MAX: u64 = 10;
 /// Lower bound on the maximum tip age, in milliseconds. With short intervals, an absent proposer
 /// can cost more than ten of them.
 const TIP_AGE_MS_MIN: u64 = 60_000;
+/// Time after a start in which a lack of relays is no fault of the peers, in milliseconds.
+const RELAY_SEARCH_MS: u64 = 10_000;
 
 /// All checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -205,7 +207,8 @@ fn relays(view: &View) -> Option<Check> {
     let is_unserved = view.swarm.position.load().is_unserved && view.gap().is_some() && !view.peers.load().is_empty();
     let text = "no peer relays votes to this node, since each is full or hears none itself; the node keeps looking for \
                 others (NETWORK.md)";
-    is_unserved.then(|| Check { name: "relays", outcome: CheckStatus::Degraded, text: text.to_owned() })
+    let has_searched = view.now() >= view.started_at.plus_ms(RELAY_SEARCH_MS);
+    (is_unserved && has_searched).then(|| Check { name: "relays", outcome: CheckStatus::Degraded, text: text.to_owned() })
 }
 
 /// Returns warnings about this node's connection to the network. Does not read the database.
