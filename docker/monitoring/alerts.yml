@@ -239,7 +239,7 @@ groups:
         labels: { severity: warning, cause: busy }
         annotations:
           summary: '{{ $labels.instance }} refuses {{ $value | humanize }} payments a second as busy'
-          description: If only this node refuses, give it more CPU cores. Otherwise the validators are at their limit.
+          description: If only this node refuses, give it more CPU cores, or a faster disk if its ledger backlog is high (dashboard My node). Otherwise the validators are at their limit.
 
   - name: validator
     rules:

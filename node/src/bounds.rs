@@ -118,8 +118,7 @@ pub const PRUNED_BLOCKS: usize = 256;
 pub const PRUNED_TRANSACTIONS: usize = 4_096;
 /// Maximum number of peers that a snapshot is fetched from concurrently.
 pub const SNAPSHOT_PEERS_MAX: usize = 8;
-/// Maximum number of 1.4 MB pieces per snapshot part, enough for 67,000,000 outputs in total.
-/// Pieces stay in memory until their part is verified.
+/// Number of unverified pieces of a snapshot from which a peer must finish one part before it begins another.
 pub const SNAPSHOT_PIECES_MAX: u32 = 16;
 /// Time without a new part after which a snapshot download is abandoned, in milliseconds. A newer
 /// snapshot may be available.

@@ -5,7 +5,7 @@ use super::json_log::{self, JsonLines};
 use crate::cli::failure::Failure;
 use crate::config::LogConfig;
 use crate::failure::panic_text;
-use crate::store::is_panic_caught;
+use crate::store::{LongWork, is_panic_caught};
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::IsTerminal;
 use std::sync::LazyLock;
@@ -36,6 +36,14 @@ pub fn start(log: &LogConfig) -> Result<(), Failure> {
     };
     log_panics();
     started.map_err(|error| Failure::Runtime(std::io::Error::other(error)))
+}
+
+/// Prints the progress of long work on standard error, for a command without a log.
+pub(crate) fn show_progress() {
+    let format = tracing_subscriber::fmt().without_time().with_level(false).with_target(false).with_ansi(false);
+    let format = format.log_internal_errors(false).with_writer(std::io::stderr);
+    // A program that embeds the commands may have a log of its own.
+    let _ = format.with_env_filter(format!("{}=info", LongWork::LOG_TARGET)).finish().try_init();
 }
 
 /// Lets the operator replace the filter of the running logger.

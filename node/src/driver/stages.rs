@@ -179,7 +179,7 @@ impl Decider {
     /// Storage failed; nothing is lost.
     pub fn close(mut self, mut writer: Writer) -> Result<(), StoreError> {
         writer.commit(self.compaction::<()>())?;
-        self.engine.ledger().checkpoint()
+        self.engine.ledger().close()
     }
 }
 

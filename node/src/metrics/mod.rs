@@ -31,14 +31,18 @@ pub use process::Databases;
 use process::{DatabaseFigures, ProcessFigures};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 const TEXT: &str = "text/plain; charset=utf-8";
+/// Duration of a start after which probes are answered. Scripts take the open port of a small node for the start's end.
+const QUICK_START: Duration = Duration::from_secs(3);
 
 /// Number of lines of output that this process could not write.
 pub(crate) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
@@ -98,18 +102,45 @@ pub async fn serve(
 ) -> Result<SocketAddr, std::io::Error> {
     let listener = TcpListener::bind(listen).await?;
     let address = listener.local_addr()?;
-    let identity = identity(view.peer_id, view.config_file.get().map_or(Path::new(""), PathBuf::as_path)).join(" ");
+    let identity = identity(view.peer_id, view.config_file.get().map_or(Path::new(""), PathBuf::as_path));
     let router = Router::new()
         .route("/metrics", get(metrics))
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .route("/healthz", get(healthz))
-        .layer(axum::middleware::map_response(move |response: axum::response::Response| {
-            std::future::ready(([(IDENTITY_HEADER, identity.clone())], response))
-        }))
         .with_state(Arc::new(Shared { registry, view }));
-    tokio::spawn(http_server::run_for(Visitor::Probe, listener, router, stop));
+    tokio::spawn(http_server::run_for(Visitor::Probe, listener, identified(router, &identity), stop));
     Ok(address)
+}
+
+/// Answers probes while a start takes long, until this is dropped. An orchestrator would otherwise kill the node in
+/// the middle of its work, and again at each later start.
+pub(crate) async fn serve_starting(listen: Option<SocketAddr>, identity: [String; 2]) -> Infallible {
+    tokio::time::sleep(QUICK_START).await;
+    // The start itself reports an address that cannot be used.
+    if let Some(listen) = listen
+        && let Ok(listener) = TcpListener::bind(listen).await
+    {
+        const REASON: &str = "starting: the node is preparing its data; its log shows the progress\n";
+        let router = Router::new().route("/livez", get(livez)).fallback(async |RawQuery(query): RawQuery| {
+            text(
+                StatusCode::SERVICE_UNAVAILABLE,
+                if is_verbose(query) { format!("[!] {REASON}") } else { REASON.to_owned() },
+            )
+        });
+        let stop = CancellationToken::new();
+        let _ends_connections = stop.clone().drop_guard();
+        http_server::run_for(Visitor::Probe, listener, identified(router, &identity), stop).await;
+    }
+    std::future::pending().await
+}
+
+/// Adds the [`IDENTITY_HEADER`] to all answers.
+fn identified(router: Router, identity: &[String; 2]) -> Router {
+    let identity = identity.join(" ");
+    router.layer(axum::middleware::map_response(move |response: axum::response::Response| {
+        std::future::ready(([(IDENTITY_HEADER, identity.clone())], response))
+    }))
 }
 
 type Response = (StatusCode, [(HeaderName, &'static str); 1], String);
@@ -145,9 +176,12 @@ async fn readyz(State(shared): State<Arc<Shared>>) -> Response {
 
 /// Like `/readyz`. With `?verbose`, prints one line per check.
 async fn healthz(State(shared): State<Arc<Shared>>, RawQuery(query): RawQuery) -> Response {
-    let verbose = query.is_some_and(|query| query.split('&').any(|part| part == "verbose" || part == "verbose=true"));
     let report = report(shared).await;
-    text(report.status(), if verbose { report.lines() } else { report.summary() })
+    text(report.status(), if is_verbose(query) { report.lines() } else { report.summary() })
+}
+
+fn is_verbose(query: Option<String>) -> bool {
+    query.is_some_and(|query| query.split('&').any(|part| part == "verbose" || part == "verbose=true"))
 }
 
 async fn report(shared: Arc<Shared>) -> Report {

@@ -72,6 +72,9 @@ struct Sizes {
     free: Option<u64>,
 }
 
+const LEDGER_BACKLOG: Family =
+    Family::new("ledger_backlog_ratio", "Blocks that wait to be written to the ledger, as a share of their limit");
+
 /// The figures of [`Databases`]. They keep their last values while the disk hangs.
 #[derive(Debug)]
 pub(super) struct DatabaseFigures {
@@ -96,7 +99,9 @@ impl Collector for DatabaseFigures {
             sizes.free = chain.dir().and_then(fullest_disk).map(|(free_bytes, _)| free_bytes).or(sizes.free);
             sizes
         });
-        self.databases.encode_with(sizes.unwrap_or_default(), encoder)
+        let mut families = Families(encoder);
+        families.gauge(&LEDGER_BACKLOG, Some(self.chain.backlog_fill()))?;
+        self.databases.encode_with(sizes.unwrap_or_default(), families.0)
     }
 }
 

@@ -52,6 +52,7 @@ impl Running {
 
         // Closing the queue ends the driver after its current turn, and unblocks the verifiers.
         self.inputs.close();
+        view.chain.release_writer();
         let (verifiers, driver) = (self.verifiers.take(), self.driver.take());
         let threads = spawn_blocking(move || {
             if let Some(verifiers) = verifiers {

@@ -19,7 +19,7 @@ use crate::network::{self, Control, Counters, Network, Port};
 use crate::platform::anchored;
 use crate::rpc::{self, Calls, Passwords, PublicOptions};
 use crate::store::{
-    ChainReader, HistoryAt, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
+    ChainReader, HistoryAt, LongWork, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
 };
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
@@ -81,7 +81,13 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     {
         *path = anchored(path);
     }
-    let (consensus, chain) = open(&options, clock.now()).await?;
+    let config_file = sources.iter().find(|(_, purpose)| *purpose == Purpose::Configuration);
+    let config_file = config_file.map(|(path, _)| path.canonicalize().unwrap_or_default());
+    let identity = metrics::identity(options.node_key.public().to_peer_id(), &config_file.clone().unwrap_or_default());
+    let (consensus, chain) = tokio::select! {
+        opened = open(&options, clock.now()) => opened?,
+        never = metrics::serve_starting(options.metrics, identity) => match never {},
+    };
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
     let view = Arc::new(wiring.connect(View::new(
         Arc::clone(&options.genesis),
@@ -92,8 +98,8 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
         clock.now(),
         calls_sender,
     )));
-    if let Some((path, _)) = sources.iter().find(|(_, purpose)| *purpose == Purpose::Configuration) {
-        view.config_file.get_or_init(|| path.canonicalize().unwrap_or_default());
+    if let Some(path) = config_file {
+        view.config_file.get_or_init(|| path);
     }
     view.watched.store(watched);
     view.catch_up.is_archive.store(options.archive, Ordering::Relaxed);
@@ -193,6 +199,7 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
         let genesis = Arc::clone(&config.genesis);
         let mut engine = Engine::new(config, state, last_commit, ledger);
         engine.set_checkpoints(checkpoints.clone());
+        let _work = LongWork::begin("applying the last blocks");
         let consensus = Consensus::restore(engine, journal, records)?;
         trust::check(Some(&reader), consensus.engine().chain_state(), &genesis, &checkpoints, now.millis())?;
         Ok((consensus, reader))

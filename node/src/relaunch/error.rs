@@ -1,6 +1,6 @@
 //! Errors of a relaunch, with advice for the operator.
 
-use crate::store::LINKED_EPOCHS;
+use crate::store::{LINKED_EPOCHS, StoreError};
 use crate::wallet::format_time;
 use std::path::PathBuf;
 use timecoin_client::cli::program::quoted;
@@ -33,6 +33,9 @@ pub enum Defect {
 /// A reason why a relaunch cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum RelaunchError {
+    /// An export cannot be read, or its outputs cannot be sorted.
+    #[error(transparent)]
+    Store(#[from] StoreError),
     /// The node's blocks end below those that its validator has seen.
     #[error(
         "the blocks of this node end at {blocks}, but its vote history has seen block {history}, so its last votes \

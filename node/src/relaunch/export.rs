@@ -11,7 +11,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, Signature, Signed, verify_batch};
 use timecoin_protocol::ledger::{CarriedState, UtxoSetHash, genesis_state};
-use timecoin_protocol::transaction::{OutPoint, TransactionBody, Utxo};
+use timecoin_protocol::transaction::TransactionBody;
 use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet};
 use timecoin_protocol::validator::{Height, Round};
 
@@ -25,7 +25,8 @@ pub(crate) struct LockedBlock {
     pub prevotes: Vec<CommitSignature>,
 }
 
-/// A survivor's last ledger, and the payments above it with their votes.
+/// A survivor's last block, and the payments above it with their votes. Its file also has the unspent outputs, which
+/// may be too many for memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Export {
     /// The old network.
@@ -34,8 +35,6 @@ pub(crate) struct Export {
     pub headers: Vec<SignedHeader>,
     /// The state after the last block.
     pub state: CarriedState,
-    /// The unspent outputs after the last block, in order.
-    pub outputs: Vec<(OutPoint, Utxo)>,
     /// Payments of the vote history that are in no block.
     pub bodies: BTreeMap<Txid, TransactionBody>,
     /// Votes of the present epoch for `bodies`.
@@ -57,7 +56,6 @@ impl Export {
             genesis: genesis.clone(),
             headers: chain.headers.values().cloned().collect(),
             state: chain.state.carried(),
-            outputs: chain.outputs(),
             bodies: BTreeMap::new(),
             votes: Vec::new(),
             locked: None,
@@ -132,8 +130,8 @@ impl Export {
         is_proven
     }
 
-    /// Checks every part against signatures of the old validators.
-    pub(crate) fn check(&self) -> Result<(), Defect> {
+    /// Checks every part against signatures of the old validators. `found` is the hash of the outputs, if they are in order.
+    pub(super) fn check(&self, found: Option<&UtxoSetHash>) -> Result<(), Defect> {
         let (state, outputs) = match self.headers.last() {
             Some(last) if self.follows_from(TrustedSet::of_genesis(&self.genesis)) => {
                 (last.header.state, last.header.utxo_set)
@@ -147,9 +145,7 @@ impl Export {
         if self.state.hash() != state {
             return Err(Defect::Ledger("rewards or validators"));
         }
-        // Enough copies of one output would cancel out in the hash (H-4).
-        let is_in_order = self.outputs.is_sorted_by(|(left, _), (right, _)| left < right);
-        if !is_in_order || UtxoSetHash::default().after(&self.outputs, &[]).commitment() != outputs {
+        if found.map(UtxoSetHash::commitment) != Some(outputs) {
             return Err(Defect::Ledger("unspent outputs"));
         }
         if !are_signed(&self.votes, &self.genesis.hash()) {

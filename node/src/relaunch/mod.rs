@@ -16,7 +16,7 @@ mod survivors;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use balances::Bond;
+pub(crate) use balances::{Bond, Dust};
 pub(crate) use carried::Carried;
 pub(crate) use error::RelaunchError;
 pub(crate) use export::Export;

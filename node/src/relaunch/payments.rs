@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::finality::{Phase, VoteBatch};
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::{OutPoint, Output, TransactionBody, Utxo};
+use timecoin_protocol::transaction::{OutPoint, Output, TransactionBody};
 use timecoin_protocol::trust::TrustedSet;
 use timecoin_protocol::validator::ValidatorIndex;
 
@@ -48,7 +48,7 @@ impl Candidates {
     }
 }
 
-/// The last ledger with carried payments on top.
+/// The part of the last ledger that the candidates name, with carried payments on top.
 #[derive(Debug, Default)]
 pub(super) struct Settlement {
     /// The unspent outputs.
@@ -66,8 +66,7 @@ pub(super) struct Settlement {
 impl Settlement {
     /// Applies the candidates in order of precedence. Those in a block already find their inputs
     /// spent, and are skipped.
-    pub fn of(outputs: Vec<(OutPoint, Utxo)>, candidates: &Candidates) -> Self {
-        let outputs = outputs.into_iter().map(|(outpoint, utxo)| (outpoint, utxo.output)).collect();
+    pub fn of(outputs: BTreeMap<OutPoint, Output>, candidates: &Candidates) -> Self {
         let mut settlement = Self { outputs, ..Self::default() };
         // A payment is voted for only once its parents are final (F-8).
         let parents = candidates.prepared.iter().flat_map(|txid| candidates.parents(txid));

@@ -1,26 +1,34 @@
 //! Combines the exports of all survivors into the last state of the old network.
 
-use super::balances::Balances;
+use super::balances::{Balances, Tally};
 use super::carried::Carried;
 use super::error::RelaunchError;
 use super::export::{Export, LockedBlock};
 use super::payments::{Candidates, Settlement};
 use super::receipts::is_unknown;
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use crate::store::{LongWork, Sorted, Sorter};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
+use std::path::{Path, PathBuf};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::receipt::Receipt;
+use timecoin_protocol::transaction::{OutPoint, Output, TransactionBody};
 use timecoin_protocol::validator::{ValidatorSet, Weight};
 
+/// The unspent outputs of an export.
+type Outputs = Sorted<(OutPoint, Output), OutPoint>;
+
 /// Exports that have each passed their own check, with their files.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Survivors {
+    /// The directory for temporary files.
+    dir: PathBuf,
     /// An export with the highest block.
-    last: Option<(PathBuf, Export)>,
-    /// All other exports, without their outputs.
+    last: Option<(PathBuf, Export, Outputs)>,
+    /// All other exports.
     others: Vec<(PathBuf, Export)>,
 }
 
@@ -67,20 +75,29 @@ pub(crate) struct Outcome {
 }
 
 impl Survivors {
-    /// Checks and adds the export that was read from `path`.
-    pub(crate) fn add(&mut self, path: PathBuf, bytes: &[u8]) -> Result<(), RelaunchError> {
-        let export =
-            Export::from_bytes(bytes).map_err(|defect| RelaunchError::Export { path: path.clone(), defect })?;
-        let is_higher = self.last.as_ref().is_none_or(|(_, last)| export.tip().height > last.tip().height);
-        let lower = if is_higher { self.last.replace((path, export)) } else { Some((path, export)) };
-        self.others.extend(lower.map(|(path, export)| (path, Export { outputs: Vec::new(), ..export })));
+    /// Creates an empty collection that keeps large ledgers in `dir`.
+    pub(crate) fn new(dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), last: None, others: Vec::new() }
+    }
+
+    /// Checks and adds the export in the file `path`.
+    pub(crate) fn add(&mut self, path: PathBuf, file: impl Read) -> Result<(), RelaunchError> {
+        let _work = LongWork::begin(&format!("checking {}", path.display()));
+        let mut outputs = Sorter::new(&self.dir, |(outpoint, _): &(OutPoint, Output)| *outpoint);
+        let export = Export::read(file, &path, |(outpoint, utxo)| outputs.push((outpoint, utxo.output)))?
+            .map_err(|defect| RelaunchError::Export { path: path.clone(), defect })?;
+        if self.last.as_ref().is_some_and(|(_, last, _)| export.tip().height <= last.tip().height) {
+            self.others.push((path, export));
+        } else if let Some((path, lower, _)) = self.last.replace((path, export, outputs.finish())) {
+            self.others.push((path, lower));
+        }
         Ok(())
     }
 
     /// Returns the last ledger with all payments that may be final, given these receipts.
     pub(crate) fn settle(self, receipts: &[(PathBuf, Receipt)]) -> Result<Outcome, RelaunchError> {
-        let Self { last, others } = self;
-        let (path, last) = last.ok_or(RelaunchError::Missing("an export of `timed relaunch export`"))?;
+        let Self { dir, last, others } = self;
+        let (path, last, ledger) = last.ok_or(RelaunchError::Missing("an export of `timed relaunch export`"))?;
         let tip = last.tip();
         let exports = || others.iter().map(|(_, export)| export).chain([&last]);
         let at_tip = || exports().filter(|export| export.tip() == tip);
@@ -114,13 +131,17 @@ impl Survivors {
         let offenders = offenders(&last, locked);
         let coverage = coverage(&exports().filter_map(|export| export.validator).collect(), &last, locked, &offenders);
 
-        let Settlement { outputs, carried, fees, defeated, .. } = Settlement::of(last.outputs, &candidates);
+        let _work = LongWork::begin("adding up the balances");
+        let mut tally = Tally::new(&dir, offenders);
+        let named = set_aside_named(&ledger, &candidates, &mut tally)?;
+        let Settlement { outputs, carried, fees, defeated, .. } = Settlement::of(named, &candidates);
         let in_ledger: BTreeSet<Txid> =
             outputs.keys().map(|it| it.txid).filter(|txid| receipted.contains(txid)).collect();
         receipted.retain(|txid| ![&carried, &in_ledger, &defeated].iter().any(|known| known.contains(txid)));
+        outputs.into_values().try_for_each(|output| tally.add(output))?;
         Ok(Outcome {
             carried: Carried::new(&last.genesis, tip, carried),
-            balances: Balances::of(last.genesis.network, outputs.into_values(), &last.state.rewards, offenders),
+            balances: tally.finish(last.genesis.network, &last.state.rewards)?,
             genesis: last.genesis,
             coverage,
             fees,
@@ -128,6 +149,24 @@ impl Survivors {
             defeated,
         })
     }
+}
+
+/// Returns the outputs that the candidates spend or have made. No payment can change the others, which go to `tally`.
+fn set_aside_named(
+    ledger: &Outputs,
+    candidates: &Candidates,
+    tally: &mut Tally,
+) -> Result<BTreeMap<OutPoint, Output>, RelaunchError> {
+    let inputs: BTreeSet<&OutPoint> = candidates.bodies.values().flat_map(TransactionBody::outpoints).collect();
+    let mut named = BTreeMap::new();
+    ledger.for_each(|(outpoint, output)| {
+        if !inputs.contains(&outpoint) && !candidates.bodies.contains_key(&outpoint.txid) {
+            return tally.add(output);
+        }
+        named.insert(outpoint, output);
+        Ok(())
+    })?;
+    Ok(named)
 }
 
 /// Returns the keys that lost their vote, also by the locked block.

@@ -40,6 +40,7 @@
 //! | `journal` | the write-ahead log, and the commands for vote histories |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
 //! | `open`, `maintenance` | the start of a node, and `timed db` |
+//! | `sorter`, `long_work` | bounded memory and progress messages, for work on all outputs |
 //! | `watched_files`, `rescued` | files that are moved or deleted while the node runs, and the data that it saves then |
 
 mod block_repair;
@@ -53,6 +54,7 @@ mod error;
 mod file_lock;
 mod journal;
 mod ledger;
+mod long_work;
 mod maintenance;
 mod open;
 mod open_file;
@@ -62,6 +64,7 @@ mod remains;
 mod rename;
 mod rescued;
 mod snapshots;
+mod sorter;
 mod watched_files;
 
 pub use blocks::Heights;
@@ -82,10 +85,12 @@ pub(crate) use journal::open_history::current_history;
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
 pub use ledger::LedgerStore;
+pub(crate) use ledger::backlog::Pressure;
 pub use ledger::base::StoredEpoch;
 pub use ledger::tables::Rank;
 pub(crate) use ledger::totals::Total;
 pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
+pub(crate) use long_work::LongWork;
 pub(crate) use maintenance::{Backup, BackupError, back_up};
 pub use maintenance::{FileUse, Maintenance, MaintenanceReport, Remedy, Repair, Statistics, TableUse};
 pub use open::{Disks, Opened, Store};
@@ -93,10 +98,13 @@ pub(crate) use open::{confirm_last_block, is_stale, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
 pub(crate) use rescued::forget_rescued;
+pub(crate) use snapshots::adoption::prepare_download;
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};
+pub(crate) use snapshots::download::{DownloadFiles, PartFile};
 pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
+pub(crate) use sorter::{Sorted, Sorter};
 pub(crate) use watched_files::WatchedFiles;
 #[doc(no_inline)]
 pub use {Maintenance as Upkeep, MaintenanceReport as UpkeepReport};

@@ -7,8 +7,8 @@ use super::ledger::published::Published;
 use super::ledger::{headers, memos};
 use super::snapshots::adoption;
 use super::{
-    Rank, SegmentListing, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total, WatchedFiles,
-    block_repair, prune,
+    Pressure, Rank, SegmentListing, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total,
+    WatchedFiles, block_repair, prune,
 };
 use arc_swap::ArcSwapOption;
 use std::path::Path;
@@ -194,6 +194,21 @@ impl ChainReader {
     #[must_use]
     pub fn ledger_damage(&self) -> Option<StoreError> {
         self.published.damage()
+    }
+
+    /// Returns how far the checkpoints are behind (D-10).
+    pub(crate) fn pressure(&self) -> Pressure {
+        self.published.backlog.pressure()
+    }
+
+    /// Returns the blocks that wait for a checkpoint, as a share of their limit.
+    pub(crate) fn backlog_fill(&self) -> f64 {
+        self.published.overlay().fill()
+    }
+
+    /// Ends the writer's waits for checkpoints, because the node stops.
+    pub(crate) fn release_writer(&self) {
+        self.published.backlog.release_writer();
     }
 
     /// Returns the size of `blocks/`, in bytes.

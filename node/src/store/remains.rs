@@ -7,16 +7,18 @@ use super::directory::DirectoryLock;
 use super::ledger::base::Base;
 use super::ledger::headers;
 use super::ledger::overlay::Overlay;
+use super::ledger::published::Published;
+use super::ledger::rebuild::{bring_up, replay, replay_while};
 use super::open::mismatch;
 use super::{StoreError, StoreFile};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::{Cause, Ledger, MemoryLedger};
+use timecoin_protocol::engine::Cause;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::ledger::{ChainState, apply_block};
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
@@ -32,16 +34,14 @@ pub(crate) struct Remains {
     pub state: ChainState,
     /// Headers that lead to the last block (T-5): from genesis, and from any recent epoch.
     pub headers: BTreeMap<Height, SignedHeader>,
-    /// The unspent outputs, and the transactions above the checkpoint.
-    ledger: MemoryLedger,
-    checkpoint: Overlay,
+    ledger: Overlay,
     pub(super) written: Written,
-    _database: DatabaseFile,
+    _file: Arc<Published>,
     _lock: DirectoryLock,
 }
 
 impl Remains {
-    /// Reads the ledger in `dir`, and applies the blocks above its checkpoint in memory.
+    /// Reads the ledger in `dir`, and applies the blocks above its checkpoint: in memory, unless they are too many.
     pub(crate) fn read(dir: &Path, genesis: &Genesis) -> Result<Self, StoreError> {
         crate::store::rescued::check_adopted(dir)?;
         if ![StoreFile::Ledger, StoreFile::Blocks].iter().all(|file| dir.join(file.name()).exists()) {
@@ -49,58 +49,49 @@ impl Remains {
         }
         let lock = DirectoryLock::acquire(dir)?;
         let database = open(dir, StoreFile::Ledger, genesis)?;
-        let files = BlockFiles::in_directory(open(dir, StoreFile::Blocks, genesis)?, dir, genesis.hash())?;
+        let open_files = || BlockFiles::in_directory(open(dir, StoreFile::Blocks, genesis)?, dir, genesis.hash());
+        let files = open_files()?;
         let base = Base::of(&database)?;
         let written = files.written(base.height())?;
         // A relaunch from before a damaged block would lose the payments of the later ones.
         if files.last_beyond(written)?.is_some() {
             return Err(files.fault(written.last.next(), "later blocks depend on it"));
         }
-        let blocks = base.blocks(files, written.last)?;
-        let block = |height| blocks.block(height);
-        let (state, _) = base.resume(&blocks)?;
-        let checkpoint = Overlay::new(base);
-        let headers = headers_to(&checkpoint, genesis, block)?;
-        let outputs: Vec<_> = StoreFile::Ledger.read(|| checkpoint.outputs()?.collect::<Result<_, _>>())?;
-        let ledger = MemoryLedger::new(outputs);
-        let mut remains = Self { state, headers, ledger, checkpoint, written, _database: database, _lock: lock };
-        while remains.state.height < written.last {
-            let height = remains.state.height.next();
-            let next = block(height)?.ok_or_else(|| StoreFile::Blocks.corrupt(format!("block {height} is missing")))?;
-            remains.apply(&next, genesis)?;
+        if files.recorded_tip()? > written.last {
+            return Err(files.fault(written.last.next(), "it is missing"));
         }
-        Ok(remains)
-    }
-
-    fn apply(&mut self, next: &CommittedBlock, genesis: &Genesis) -> Result<(), StoreError> {
-        let header = next.block.header.clone();
-        let height = header.height;
-        let delta = apply_block(&self.state, &genesis.params, &self.ledger, &next.block)
-            .map_err(|error| StoreFile::Ledger.corrupt(error.to_string()))?
-            .map_err(|error| StoreFile::Blocks.corrupt(format!("block {height}: {error}")))?;
-        self.state = delta.state.clone();
-        self.ledger.push(&Arc::new(delta));
-        if header.closes_epoch() || height == self.written.last {
-            let next_validators = Arc::clone(&self.state.validators);
-            self.headers.insert(height, SignedHeader { header, commit: next.commit.clone(), next_validators });
-        }
-        Ok(())
+        // A checkpoint above the journal's tip would make that journal look like an old copy (D-16).
+        let recorded = base.blocks(files, written.recorded(base.height()))?;
+        let replayed = Some(replay(Base::of(&database)?, &recorded, &genesis.params)?);
+        let (file, (ledger, state)) = match replayed.filter(|(ledger, _)| ledger.tip() == recorded.tip()) {
+            Some(replayed) => (Arc::new(Published::new(database, base)), replayed),
+            None => {
+                let (file, state) = bring_up(database, base, &recorded, &genesis.params)?;
+                let ledger = Overlay::new(Base::of(&file.database)?);
+                (file, (ledger, state))
+            }
+        };
+        drop(recorded);
+        let blocks = ledger.base().blocks(open_files()?, written.last)?;
+        let (ledger, state) = replay_while(ledger, state, &blocks, &genesis.params, |_| true)?;
+        let headers = headers_to(&ledger, genesis, |height| blocks.block(height))?;
+        Ok(Self { state, headers, ledger, written, _file: file, _lock: lock })
     }
 
     /// Returns all unspent outputs, in order of outpoint.
-    pub(crate) fn outputs(&self) -> Vec<(OutPoint, Utxo)> {
-        self.ledger.utxos().map(|(outpoint, utxo)| (*outpoint, *utxo)).collect()
+    pub(crate) fn outputs(&self) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), StoreError>>, StoreError> {
+        let mut outputs = StoreFile::Ledger.read(|| self.ledger.outputs())?;
+        Ok(std::iter::from_fn(move || StoreFile::Ledger.read(|| outputs.next().transpose()).transpose()))
     }
 
     /// Returns whether a transaction is in a stored block.
     pub(crate) fn has_transaction(&self, txid: &Txid) -> Result<bool, StoreError> {
-        let is_recent = self.ledger.committed_at(txid).is_ok_and(|height| height.is_some());
-        Ok(is_recent || StoreFile::Ledger.read(|| self.checkpoint.place_of(txid))?.is_some())
+        Ok(StoreFile::Ledger.read(|| self.ledger.place_of(txid))?.is_some())
     }
 
     /// Returns whether a journal that ends at `tip` has missed turns of this chain (D-16).
     pub(super) fn is_newer_than(&self, tip: Height) -> bool {
-        mismatch(tip, self.written, self.checkpoint.tip()) == Some(Cause::OlderThanBlocks)
+        mismatch(tip, self.written, self.ledger.base().height()) == Some(Cause::OlderThanBlocks)
     }
 }
 

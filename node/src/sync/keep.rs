@@ -22,6 +22,7 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
     let mut subscription = view.subscribe_blocks();
     let prune = move |view: &View| match keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
         Some(Ok(())) => tracing::debug!(first = %view.chain.first_block(), "old blocks were removed"),
+        Some(Err(_)) if view.snapshots.stopped.load(Ordering::Relaxed) => {} // the stop has ended all writes
         Some(Err(error)) => tracing::warn!(%error, "old blocks were not removed"),
         None => {}
     };
@@ -73,6 +74,7 @@ fn index_memos(view: &View, stop: &CancellationToken) {
         match view.chain.index_memos() {
             Ok(true) => {}
             Ok(false) => return,
+            Err(_) if stop.is_cancelled() => return,
             Err(error) => return tracing::warn!(%error, "old memos were not indexed; searches by memo are slow"),
         }
     }
@@ -81,8 +83,11 @@ fn index_memos(view: &View, stop: &CancellationToken) {
 fn write_snapshot(view: &View, height: Height) {
     match view.snapshots.keep(height) {
         Ok(()) => tracing::debug!(%height, "wrote a snapshot"),
-        // The checkpoint passes a block quickly while the node fetches the last ones.
-        Err(SnapshotError::Stopped | SnapshotError::NoBlock) => {}
+        Err(SnapshotError::Stopped) => {}
+        // The checkpoint passes a block while this thread prunes, or while the node fetches the last ones.
+        Err(SnapshotError::NoBlock) => {
+            tracing::info!(%height, "skipped a snapshot, since the ledger has passed its block")
+        }
         Err(error) => tracing::warn!(%height, %error, "no snapshot was written"),
     }
 }

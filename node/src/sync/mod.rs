@@ -32,7 +32,7 @@
 //! - The heights that peers claim are unsigned. They steer only requests and the status. Whether we are in sync
 //!   or far behind follows their median, which a minority cannot control ([`PeerHeights`]).
 //! - A download is written beside the live databases, and only the next start adopts it. An
-//!   interrupted one changes nothing.
+//!   interrupted one changes nothing, and a finished one survives a restart.
 //! - A node never skips a decided block that it cannot validate. It stops there, and keeps serving
 //!   what it has (`hold`), since the network has probably changed its rules.
 //!

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 
 /// The missing parts, each with the number of peers fetching it. A part goes to a second peer only
 /// when no unassigned part is left, so a slow peer delays only its own share.
@@ -28,7 +27,7 @@ impl Missing {
     }
 
     /// Returns a value that changes whenever the download advances. The part with a large genesis takes minutes on a
-    /// slow line, so pieces count too. They are unchecked, so only a new maximum does, of which a liar has few.
+    /// slow line, so pieces count too. They are unchecked, so only a new maximum does.
     pub(super) fn stage(&self) -> (usize, u32) {
         (self.count(), self.depth.load(Ordering::Relaxed))
     }
@@ -45,46 +44,48 @@ impl Missing {
     }
 
     /// Records that a peer failed to deliver a part.
-    pub(super) fn give_up(&self, part: u8) {
+    fn give_up(&self, part: u8) {
         if let Some(fetched_by) = lock(&self.parts).get_mut(&part) {
             *fetched_by = fetched_by.saturating_sub(1);
         }
     }
 
-    /// Records that a part has arrived. Returns whether it was still missing.
-    pub(super) fn arrived(&self, part: u8) -> bool {
-        lock(&self.parts).remove(&part).is_some()
+    /// Records that a part has arrived.
+    fn arrived(&self, part: u8) {
+        lock(&self.parts).remove(&part);
     }
 }
 
-/// The parts that one peer is asked for. Dropping it leaves the incomplete ones to other peers.
+/// The parts that one peer is asked for, with a `T` for the pieces of each. Dropping it leaves the incomplete ones to
+/// other peers.
 #[derive(Debug)]
 pub(super) struct Share<'a, T> {
     missing: &'a Missing,
-    pieces_max: u32,
     open: BTreeMap<u8, OpenPart<T>>,
 }
 
 #[derive(Debug)]
 struct OpenPart<T> {
-    outputs: Vec<T>,
-    /// Number of pieces in `outputs`, all of them full.
+    pieces: Option<T>,
+    /// Number of received pieces, all of them full.
     received: u32,
     /// Number of the next piece to request.
     next: u32,
 }
 
 impl<'a, T> Share<'a, T> {
-    pub(super) const fn new(missing: &'a Missing, pieces_max: u32) -> Self {
-        Self { missing, pieces_max, open: BTreeMap::new() }
+    pub(super) const fn new(missing: &'a Missing) -> Self {
+        Self { missing, open: BTreeMap::new() }
     }
 
     /// Returns the part and the piece to request next, `elapsed` after the first request.
     pub(super) fn next_piece(&mut self, elapsed: Duration) -> Option<(u8, u32)> {
+        // Another peer may have finished a part, which ends a copy that would never end by itself.
+        self.open.retain(|part, _| lock(&self.missing.parts).contains_key(part));
         // Pieces cannot be checked until their part is complete. So a peer that has sent many must finish a part.
         let has_room = self.open.values().map(|open| open.received).sum::<u32>() < SNAPSHOT_PIECES_MAX;
         let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part(elapsed))?;
-        let open = self.open.entry(number).or_insert(OpenPart { outputs: Vec::new(), received: 0, next: 0 });
+        let open = self.open.entry(number).or_insert(OpenPart { pieces: None, received: 0, next: 0 });
         open.next += 1;
         Some((number, open.next - 1))
     }
@@ -105,17 +106,21 @@ impl<'a, T> Share<'a, T> {
         let piece_time = elapsed.checked_div(open.received)?;
         let ends_in_time =
             in_flight == 0 || piece_time * (in_flight + 1) <= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX / 2);
-        (ends_in_time && open.next < self.pieces_max.min(3 * open.received)).then_some(*number)
+        (ends_in_time && open.next < 3 * open.received).then_some(*number)
     }
 
-    /// Adds a piece, if it is the next of its part. Returns the part's outputs if no more may follow.
-    pub(super) fn add(&mut self, part: u8, piece: u32, outputs: Vec<T>) -> Option<Vec<T>> {
+    /// Counts a piece, if it is the next of its part, and returns the place of that part's pieces.
+    pub(super) fn add(&mut self, part: u8, piece: u32) -> Option<&mut Option<T>> {
         let open = self.open.get_mut(&part).filter(|open| open.received == piece)?;
         open.received += 1;
         self.missing.depth.fetch_max(open.received, Ordering::Relaxed);
-        let is_last = outputs.len() < SNAPSHOT_PIECE_OUTPUTS || open.received == self.pieces_max;
-        open.outputs.extend(outputs);
-        is_last.then(|| self.open.remove(&part))?.map(|open| open.outputs)
+        Some(&mut open.pieces)
+    }
+
+    /// Notes that a part is complete and checked.
+    pub(super) fn finish(&mut self, part: u8) {
+        self.open.remove(&part);
+        self.missing.arrived(part);
     }
 
     /// Notes that a piece did not arrive. It is requested again, together with those behind it.
@@ -145,16 +150,16 @@ mod tests {
     #[test]
     fn the_pieces_of_a_long_part_are_requested_side_by_side_and_joined_in_order_d_21() {
         let missing = Missing::new([3, 5].into_iter());
-        let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
-        let full = |piece| vec![piece; SNAPSHOT_PIECE_OUTPUTS];
+        let mut share = Share::<u32>::new(&missing);
         assert_eq!(requests(&mut share), [(3, 0), (5, 0)]);
-        assert_eq!(share.add(3, 0, full(0)), None);
+        *share.add(3, 0).unwrap() = Some(7);
         assert_eq!(requests(&mut share), [(3, 1), (3, 2)]);
         share.retry(3, 1);
-        assert_eq!(share.add(3, 2, vec![2]), None);
+        assert_eq!(share.add(3, 2), None);
         assert_eq!(requests(&mut share), [(3, 1), (3, 2)]);
-        assert_eq!(share.add(3, 1, full(1)), None);
-        assert_eq!(share.add(3, 2, vec![2]), Some([full(0), full(1), vec![2]].concat()));
+        assert_eq!(share.add(3, 1), Some(&mut Some(7)));
+        missing.arrived(3);
+        assert_eq!(requests(&mut share), [], "a part ends with any peer's copy");
         drop(share);
         assert_eq!(missing.begin(false), Some(5), "another peer takes over");
     }
@@ -164,11 +169,11 @@ mod tests {
     fn each_piece_of_a_long_part_is_progress_but_only_once_d_21() {
         let missing = Missing::new([3].into_iter());
         for is_first_try in [true, false] {
-            let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+            let mut share = Share::<u32>::new(&missing);
             for _ in 0..5 {
                 let before = missing.stage();
                 let (part, piece) = share.next_piece(Duration::ZERO).unwrap();
-                share.add(part, piece, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
+                share.add(part, piece);
                 assert_eq!(missing.stage() != before, is_first_try);
             }
         }
@@ -178,19 +183,19 @@ mod tests {
     #[test]
     fn a_slow_line_gets_one_long_piece_at_a_time_d_21() {
         let missing = Missing::new([3].into_iter());
-        let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+        let mut share = Share::<u32>::new(&missing);
         assert_eq!(requests(&mut share), [(3, 0)]);
-        share.add(3, 0, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
+        share.add(3, 0);
         assert_eq!([(); 2].map(|()| share.next_piece(Duration::from_secs(35))), [Some((3, 1)), None]);
     }
 
     #[test]
     fn a_peer_that_ends_no_part_is_soon_asked_for_only_one_d_21() {
         let missing = Missing::new(0..=u8::MAX);
-        let mut share = Share::new(&missing, SNAPSHOT_PIECES_MAX);
+        let mut share = Share::<u32>::new(&missing);
         let first: Vec<_> = (0..SNAPSHOT_PIECES_MAX).filter_map(|_| share.next_piece(Duration::ZERO)).collect();
         for (part, piece) in first {
-            share.add(part, piece, vec![0; SNAPSHOT_PIECE_OUTPUTS]);
+            share.add(part, piece);
         }
         assert_eq!(requests(&mut share), [(15, 1), (15, 2)]);
     }
@@ -202,10 +207,9 @@ mod tests {
         assert_eq!(begun, [3, 5, 8, 3]);
         missing.give_up(5);
         assert_eq!(missing.begin(true), Some(5), "it is no longer being fetched");
-        assert!(missing.arrived(3));
-        assert!(!missing.arrived(3), "the second copy is of no use");
+        missing.arrived(3);
         assert_eq!(missing.count(), 2);
-        assert!(missing.arrived(5) && missing.arrived(8));
+        [3, 5, 8].into_iter().for_each(|part| missing.arrived(part));
         assert_eq!(missing.begin(true), None);
     }
 }

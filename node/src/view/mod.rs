@@ -80,7 +80,7 @@ use crate::bounds::EVENTS_MAX;
 use crate::clock::Clock;
 use crate::config::WatchedValidator;
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
-use crate::store::{ChainReader, KeptSnapshots, StoreError};
+use crate::store::{ChainReader, KeptSnapshots, Pressure, StoreError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
 use libp2p::{Multiaddr, PeerId};
@@ -338,6 +338,10 @@ impl View {
     pub(crate) fn storage_stall(&self) -> Option<&'static str> {
         if self.disks.is_any_hung() {
             return Some("its disk hangs; `timed healthcheck` names it");
+        }
+        // Fetched blocks always come faster than they are written, and such a node is not taken for current.
+        if self.synced.load(Ordering::Relaxed) && self.chain.pressure() == Pressure::Stalled {
+            return Some("it waits for its ledger, which is written too slowly");
         }
         self.chain
             .files()?

@@ -114,7 +114,10 @@ async fn a_node_that_gets_no_blocks_asks_for_a_snapshot_whatever_blocks_it_has_d
 }
 
 /// Returns the fetcher of a node whose one peer claims the greatest height, and its commands.
-fn far_behind(view: &Arc<timecoin_node::view::View>, blockless_max: Duration) -> (Fetcher, mpsc::Receiver<Command>) {
+pub fn far_behind(
+    view: &Arc<timecoin_node::view::View>,
+    blockless_max: Duration,
+) -> (Fetcher, mpsc::Receiver<Command>) {
     view.peers_height.store(u64::MAX, Ordering::Relaxed);
     let (commands, sent) = mpsc::channel(64);
     let directory = Arc::new(Directory::new(Arc::clone(view)));

@@ -18,6 +18,7 @@ mod joining;
 mod later_rules;
 mod layers;
 mod local_payments;
+mod long_parts;
 mod network;
 mod operator;
 mod payments;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use timecoin_harness::{Dev, NetworkDirectory, Node, Process, command, compile_library, run, text, until};
 
 /// Lets the directory `disk` hang for a program while the network has a file `hang`.
-fn preload(network: &NetworkDirectory, disk: &Path, timed: &mut Command) {
+pub fn preload(network: &NetworkDirectory, disk: &Path, timed: &mut Command) {
     compile_library(include_str!("hang.c"), &network.path("hang.so"));
     timed.env("LD_PRELOAD", network.path("hang.so")).env("HANG_DISK", disk).env("HANG_SWITCH", network.path("hang"));
 }

@@ -1,6 +1,6 @@
 /* Makes a disk hang, when loaded with LD_PRELOAD: calls on files below the directory HANG_DISK
  * block for as long as the file HANG_SWITCH exists. With HANG_MS, the disk is slow instead:
- * each sync takes that long. */
+ * each sync takes that long. With HANG_SYNCS_ONLY, no other call blocks. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdio.h>
@@ -30,6 +30,6 @@ int fsync(int file) { return sync_late("fsync", file); }
 
 int statx(int directory, const char *name, int flags, unsigned mask, void *status) {
     char path[4096];
-    if (name && realpath(name, path)) wait_at(path);
+    if (!getenv("HANG_SYNCS_ONLY") && name && realpath(name, path)) wait_at(path);
     return ((int (*)(int, const char *, int, unsigned, void *))dlsym(RTLD_NEXT, "statx"))(directory, name, flags, mask, status);
 }

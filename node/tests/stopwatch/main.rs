@@ -4,5 +4,6 @@
 
 mod disks;
 mod files;
+mod ledger;
 mod signals;
 mod strangers;

@@ -114,6 +114,9 @@ pub fn main() -> ExitCode {
         Timed::command().error(ErrorKind::ArgumentConflict, text).exit();
     }
     let output = Output { json: line.json };
+    if !output.json && matches!(line.command, Some(Command::Db(_) | Command::Snapshot(_) | Command::Relaunch(_))) {
+        super::logging::show_progress();
+    }
     let workload = match line.command {
         None | Some(Command::Run(_) | Command::Dev(_)) => Workload::Server(crate::node::threads_at_start()),
         Some(Command::Faucet(_)) => Workload::Server(0),

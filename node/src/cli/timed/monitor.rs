@@ -5,7 +5,7 @@ use crate::cli::remedy::completed;
 use crate::metrics::replay::Replay;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::query::{duration, percent};
-use crate::status::health::margin_warning;
+use crate::status::health::{ledger_warning, margin_warning};
 use crate::status::quorum::{Heard, duplicate_peer_id, launch, names};
 use crate::status::signing;
 use crate::status::validators::{ValidatorStatuses, Vote};
@@ -38,6 +38,8 @@ struct Monitor {
     /// Number of checks with a quorum since the margin became thin.
     thin_ticks: u64,
     was_duplicate: bool,
+    /// The first check that may warn of the ledger again. An overloaded node falls behind after each checkpoint.
+    ledger_warning_tick: u64,
     /// The missing validators in the last line about the launch.
     missing_at_launch: Option<Vec<PublicKey>>,
     /// Number of checks in a row at which the validator did not sign.
@@ -90,6 +92,10 @@ impl Monitor {
         let was_duplicate = std::mem::replace(&mut self.was_duplicate, duplicate.is_some());
         if let Some(advice) = duplicate.filter(|_| !was_duplicate) {
             tracing::warn!("{advice}");
+        }
+        if let Some(text) = ledger_warning(view).filter(|_| self.ticks >= self.ledger_warning_tick) {
+            self.ledger_warning_tick = self.ticks + SUMMARY_TICKS;
+            tracing::warn!("{text}");
         }
         match launch(view, &heard) {
             Some(text) => self.log_launch(&text, &heard),

@@ -47,8 +47,9 @@ fn a_commit_vote_and_a_precommit_that_only_lost_validators_counted_are_carried()
     host.compact();
     for records in [written, host.journal] {
         let export = Export::collect(&chain.genesis, &remains, records.iter()).unwrap();
-        let mut survivors = Survivors::default();
-        survivors.add("own.export".into(), &export.to_bytes(Some(own))).unwrap();
+        let mut survivors = Survivors::new(directory.path());
+        let outputs: Vec<_> = remains.outputs().unwrap().map(Result::unwrap).collect();
+        survivors.add("own.export".into(), super::old_chain::file_of(&export, &outputs, own).as_slice()).unwrap();
         assert_eq!(survivors.settle(&[]).unwrap().carried.txids, ids(&[&committed, &in_block]));
     }
 }

@@ -1,7 +1,7 @@
 mod journal;
 mod old_chain;
 
-use super::balances::Balances;
+use super::balances::Tally;
 use super::error::Defect;
 use super::*;
 use old_chain::{COIN, FEE, OldChain, Survivor, settle, user, validator};
@@ -24,6 +24,10 @@ fn ids(payments: &[&Transaction]) -> BTreeSet<Txid> {
 
 fn carried(survivors: &[Survivor]) -> BTreeSet<Txid> {
     settle(survivors, &[]).unwrap().carried.txids
+}
+
+fn defect(bytes: &[u8]) -> Option<Defect> {
+    Export::read(bytes, "export".as_ref(), |_| Ok(())).unwrap().err()
 }
 
 fn coins(outcome: &Outcome) -> Vec<Output> {
@@ -103,14 +107,15 @@ fn a_survivor_that_signs_a_forged_export_is_refused() {
     let validate = |survivor: &Survivor, forge: &dyn Fn(&mut Export)| {
         let mut forged = survivor.clone();
         forge(&mut forged.export);
-        Export::from_bytes(&forged.bytes()).err()
+        defect(&forged.bytes())
     };
     assert_eq!(validate(&honest, &|_| {}), None);
     for survivor in [&at_genesis, &honest] {
-        let outputs = Some(Defect::Ledger("unspent outputs"));
-        assert_eq!(validate(survivor, &|it| it.outputs[0].1.output.amount.0 += 1), outputs);
-        assert_eq!(validate(survivor, &|it| _ = it.outputs.pop()), outputs);
-        assert_eq!(validate(survivor, &|it| it.outputs.extend(vec![it.outputs[0]; 65_536])), outputs);
+        let mut forgeries = [(); 3].map(|()| survivor.clone());
+        forgeries[0].outputs[0].1.output.amount.0 += 1;
+        forgeries[1].outputs.pop();
+        forgeries[2].outputs.extend(vec![survivor.outputs[0]; 65_536]);
+        assert_eq!(forgeries.map(|forged| defect(&forged.bytes())), [Some(Defect::Ledger("unspent outputs")); 3]);
         let enrich = |it: &mut Export| _ = Arc::make_mut(&mut it.state.rewards).insert(Owner([1; 20]), Amount(COIN));
         assert_eq!(validate(survivor, &enrich), Some(Defect::Ledger("rewards or validators")));
     }
@@ -135,8 +140,8 @@ fn an_export_that_was_changed_or_cut_is_refused() {
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        assert_eq!(Export::from_bytes(&changed), Err(Defect::Damaged), "{at}");
-        assert_eq!(Export::from_bytes(&bytes[..at]), Err(Defect::Damaged), "{at}");
+        assert_eq!(defect(&changed), Some(Defect::Damaged), "{at}");
+        assert_eq!(defect(&bytes[..at]), Some(Defect::Damaged), "{at}");
     }
 }
 
@@ -154,7 +159,7 @@ fn keys_of_a_past_epoch_cannot_pass_off_a_higher_block_t_1() {
     let mut other = OldChain::new().export(1);
     other.export.genesis.name = "other".into();
     let state = timecoin_protocol::ledger::genesis_state(&other.export.genesis).unwrap();
-    (other.export.state, other.export.outputs) = (state.carried(), other.export.genesis.utxos().collect());
+    (other.export.state, other.outputs) = (state.carried(), other.export.genesis.utxos().collect());
     assert!(matches!(settle(&[other, real.export(4)], &[]), Err(RelaunchError::OtherNetworks(..))));
 }
 
@@ -218,7 +223,9 @@ fn bonds_come_out_of_their_owners_money_and_dust_is_reported_g_3() {
     let leaving = Output { amount: Amount(BOND + 1), lock: Lock::Unbonding { validator: offender, owner: offending } };
     let outputs = [bond(staying, BOND), bond(staying, BOND), bond(offender, BOND), leaving, coin(&rich, 3 * BOND)];
     let rewards = [(owner, Amount(545)), (richest, Amount(7))].into();
-    let balances = Balances::of(NetworkKind::Devnet, outputs.into_iter(), &rewards, [offender].into());
+    let mut tally = Tally::new(&std::env::temp_dir(), [offender].into());
+    outputs.into_iter().for_each(|output| tally.add(output).unwrap());
+    let balances = tally.finish(NetworkKind::Devnet, &rewards).unwrap();
     assert_eq!(balances.burned, Amount(BOND / 5 + 1));
 
     let declare = |validator, owner, units: Option<u64>| Bond { validator, owner, amount: units.map(Amount) };
@@ -228,7 +235,7 @@ fn bonds_come_out_of_their_owners_money_and_dust_is_reported_g_3() {
     let mut coins = [coin(&offender, 2 * BOND - BOND / 5), coin(&rich, 2 * BOND + 7)];
     coins.sort_by_key(|coin| *coin.lock.owner());
     assert_eq!(allotment.outputs, [[bond(staying, 2 * BOND), added], coins].concat());
-    assert_eq!(allotment.dust, [(owner, Amount(545))]);
+    assert_eq!(allotment.dust.balances.to_vec().unwrap(), [(owner, Amount(545))]);
 
     let refused = |bonds: &[Bond]| balances.allot(bonds, Amount::ZERO).unwrap_err();
     assert!(matches!(refused(&[declare(newcomer, richest, None)]), RelaunchError::NoBond { .. }));

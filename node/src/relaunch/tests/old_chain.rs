@@ -12,7 +12,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::{BlockDelta, BlockParts, ChainState, build_block, genesis_state};
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork, ReceiptProof};
-use timecoin_protocol::transaction::{OutPoint, Output, Transaction};
+use timecoin_protocol::transaction::{OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::Round;
 use timecoin_testkit::{bond, coin, compact, devnet, genesis_output, key, spend};
@@ -124,13 +124,13 @@ impl OldChain {
             genesis: self.genesis.clone(),
             headers: self.headers.clone(),
             state: self.state.carried(),
-            outputs: self.ledger.utxos().map(|(outpoint, utxo)| (*outpoint, *utxo)).collect(),
             bodies: BTreeMap::new(),
             votes: Vec::new(),
             locked: None,
             validator: None,
         };
-        Survivor { export, number, chain: self.clone() }
+        let outputs = self.ledger.utxos().map(|(outpoint, utxo)| (*outpoint, *utxo)).collect();
+        Survivor { export, outputs, number, chain: self.clone() }
     }
 
     fn batch(&self, phase: Phase, payment: &Transaction, voter: usize) -> VoteBatch {
@@ -155,6 +155,7 @@ impl OldChain {
 #[derive(Clone)]
 pub struct Survivor {
     pub export: Export,
+    pub outputs: Vec<(OutPoint, Utxo)>,
     number: usize,
     chain: OldChain,
 }
@@ -177,8 +178,14 @@ impl Survivor {
     }
 
     pub fn bytes(&self) -> Vec<u8> {
-        self.export.to_bytes(Some(&validator(self.number)))
+        file_of(&self.export, &self.outputs, &validator(self.number))
     }
+}
+
+pub fn file_of(export: &Export, outputs: &[(OutPoint, Utxo)], key: &SecretKey) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let signature = export.write(outputs.iter().copied().map(Ok), Some(key), &mut bytes, "export".as_ref()).unwrap();
+    [&bytes[..], &signature.0].concat()
 }
 
 /// Combines exports and receipts, and checks that the reverse order gives the same.
@@ -188,8 +195,8 @@ pub fn settle(survivors: &[Survivor], receipts: &[Receipt]) -> Result<Outcome, R
     let mut run = || {
         files.reverse();
         receipts.reverse();
-        let mut all = Survivors::default();
-        files.iter().try_for_each(|(name, bytes)| all.add(name.into(), bytes))?;
+        let mut all = Survivors::new(&std::env::temp_dir());
+        files.iter().try_for_each(|(name, bytes)| all.add(name.into(), bytes.as_slice()))?;
         all.settle(&receipts)
     };
     let (reversed, outcome) = (run(), run());

@@ -8,6 +8,7 @@ use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSAC
 use crate::rpc::context::Context;
 use crate::rpc::method::Args;
 use crate::rpc::params::{FromParam, HexBytes, describe};
+use crate::store::Pressure;
 use crate::sync::SyncState;
 use crate::view::{Outcome, SubmitError, View};
 use futures::future::join_all;
@@ -159,7 +160,10 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         body.new_outputs(),
     );
     // A payment that was accepted before gets the same answer under load (P-8).
-    let reservation = view.backlog.enter(&context.caller_group, fee_rate, context.router.lag(), view.now());
+    let reservation = match view.chain.pressure() {
+        Pressure::Low => view.backlog.enter(&context.caller_group, fee_rate, context.router.lag(), view.now()),
+        Pressure::Behind | Pressure::Stalled => None, // a higher fee does not make the ledger faster
+    };
     if reservation.is_none() && !view.pool.contains_key(&txid) && !view.outcomes.contains_key(&txid) {
         return Err(busy(context, txid));
     }

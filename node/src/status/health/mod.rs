@@ -5,7 +5,7 @@ mod margin;
 mod storage;
 
 pub(crate) use margin::{Margin, margin_warning};
-pub(crate) use storage::file_warnings;
+pub(crate) use storage::{file_warnings, ledger_warning};
 
 use crate::bounds::RELAYS_WANTED;
 use crate::clock;
@@ -208,7 +208,11 @@ fn relays(view: &View) -> Option<Check> {
     let text = "no peer relays votes to this node, since each is full or hears none itself; the node keeps looking for \
                 others (NETWORK.md)";
     let has_searched = view.now() >= view.started_at.plus_ms(RELAY_SEARCH_MS);
-    (is_unserved && has_searched).then(|| Check { name: "relays", outcome: CheckStatus::Degraded, text: text.to_owned() })
+    (is_unserved && has_searched).then(|| Check {
+        name: "relays",
+        outcome: CheckStatus::Degraded,
+        text: text.to_owned(),
+    })
 }
 
 /// Returns warnings about this node's connection to the network. Does not read the database.

@@ -1,16 +1,18 @@
-//! The checks `database`, `files`, `blocks` and `disk`. They answer even while a disk hangs.
+//! The checks `database`, `files`, `blocks`, `ledger` and `disk`. They answer even while a disk hangs.
 
 use super::check::{Check, CheckStatus};
 use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
 use crate::platform::DiskSpace;
-use crate::store::{ChainReader, fullest_disk};
+use crate::store::{ChainReader, Pressure, fullest_disk};
 use crate::view::{DataRead, View};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
-/// Returns `database`, `files` if some are not in place, `blocks` if some are damaged, and `disk` if the free space is known.
+/// Returns `database`, `files` if some are not in place, `blocks` if some are damaged, `ledger` if it is behind,
+/// and `disk` if the free space is known.
 pub(super) fn checks(view: &View) -> Vec<Check> {
     let (chain, genesis) = (Arc::clone(&view.chain), Arc::clone(&view.genesis));
     let height = view.state.load().height;
@@ -28,7 +30,15 @@ pub(super) fn checks(view: &View) -> Vec<Check> {
         (None, Some(_)) => Check::new("database", true, "readable"),
         (None, None) => Check::new("database", true, "the first read is slow"),
     };
-    std::iter::once(database).chain(files(view)).chain(blocks(&view.chain)).chain(space).collect()
+    let ledger = ledger_warning(view).map(|text| Check { name: "ledger", outcome: CheckStatus::Degraded, text });
+    std::iter::once(database).chain(files(view)).chain(blocks(&view.chain)).chain(ledger).chain(space).collect()
+}
+
+/// Returns the effect and the remedy if checkpoints do not keep pace with the network (D-10).
+pub(crate) fn ledger_warning(view: &View) -> Option<String> {
+    let text = "the ledger is written more slowly than blocks arrive, so this node refuses payments as busy, and may \
+                fall behind; give it a faster disk or processor, or more memory for the system's file cache";
+    (view.synced.load(Ordering::Relaxed) && view.chain.pressure() != Pressure::Low).then(|| text.to_owned())
 }
 
 /// Returns the warnings about files that are gone or damaged. They name paths, so they are for the operator alone.

@@ -162,6 +162,17 @@ impl BlockFiles {
         }
     }
 
+    /// Durably notes that a journal has all blocks up to `tip`. The note is an empty turn above them, which earlier
+    /// releases understand too.
+    pub fn record_tip(&self, tip: Height) -> Result<(), StoreError> {
+        self.write_table(|database| table::set_meta(database, table::META_BATCH, &tip.next().0.to_le_bytes()))
+    }
+
+    /// Returns a height up to which all blocks were stored and recorded, even if the segments are gone.
+    pub fn recorded_tip(&self) -> Result<Height, StoreError> {
+        Ok(Height(self.read_table(table::batch)?.unwrap_or_default().0.saturating_sub(1)))
+    }
+
     /// Returns the key of the latest start, unless no node or only an earlier release has run on these blocks.
     pub fn signer(&self) -> Result<Option<Signer>, StoreError> {
         self.read_table(|database| table::meta(database, table::META_SIGNER)?.map(|row| decode(&row)).transpose())

@@ -8,7 +8,7 @@ use super::page::{Page, Pointer, field};
 use super::raw::{self, WrongPage};
 use super::schema::META;
 use crate::store::directory::failed;
-use crate::store::{StoreError, StoreFile};
+use crate::store::{LongWork, StoreError, StoreFile};
 use redb::backends::FileBackend;
 use redb::{StorageBackend, TableHandle};
 use std::convert::Infallible;
@@ -80,6 +80,7 @@ impl LiveFile {
 
     /// Copies one commit into a new file, and syncs it.
     pub fn copy_to(&self, path: &Path) -> Result<(), StoreError> {
+        let _work = LongWork::begin(&format!("copying {}", self.file));
         let created = File::create_new(path).map_err(failed("create", path))?;
         let copy = self.file.tried(|| FileBackend::new(created))?;
         let copied = self.read(|header| match self.copy_commit(header, &copy) {

@@ -15,7 +15,7 @@ pub(super) use scratch::Scratch;
 
 use super::file_lock::FileLock;
 use super::rename::rename_durably;
-use super::{StoreError, StoreFile};
+use super::{LongWork, StoreError, StoreFile};
 use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
 use crate::platform::link_target;
 use checked::Checked;
@@ -124,7 +124,8 @@ impl DatabaseFile {
         Ok(Self { file, database: Some(database), damage, is_abandoned, lock: None })
     }
 
-    /// Ends all writes. Even closing the database would damage a backup that was copied over it.
+    /// Ends all writes, even those that close the database. They would damage a backup that was copied over it, or
+    /// outlast a stop.
     pub fn abandon(&self) {
         self.is_abandoned.store(true, Ordering::Relaxed);
     }
@@ -144,6 +145,7 @@ impl DatabaseFile {
     /// Checks the checksums of all pages, and the list of free ones.
     pub fn check(&mut self) -> Result<(), StoreError> {
         let file = self.file;
+        let _work = LongWork::begin(&format!("reading all pages of {file}"));
         match file.tried(|| self.check_integrity()) {
             Ok(true) => Ok(()),
             Ok(false) => Err(StoreError::FreePages { file }),
@@ -153,6 +155,7 @@ impl DatabaseFile {
 
     /// Returns unused space to the file system.
     pub fn shrink(&mut self) -> Result<(), StoreError> {
+        let _work = LongWork::begin(&format!("compacting {}", self.file));
         self.file.tried(|| {
             self.compact()?;
             // Compaction leaves no state of the allocator, so a restart would read all pages.

@@ -11,8 +11,6 @@ use twox_hash::XxHash3_128;
 pub const PAGE_BYTES: u64 = 4_096;
 /// Size of a region, the unit in which pages are numbered, in bytes.
 const REGION_BYTES: u64 = PAGE_BYTES << 20;
-/// Size of the largest page that is read, in bytes. A damaged header can name any size.
-const PAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
@@ -59,7 +57,11 @@ impl Pointer {
 
     /// Reads the page into `buffer`. Returns `None` if it is unreadable or has other content.
     pub fn read<'a>(self, disk: &dyn StorageBackend, buffer: &'a mut Vec<u8>) -> Option<Page<'a>> {
-        buffer.resize(self.bytes.min(PAGE_BYTES_MAX) as usize, 0);
+        // A damaged header can name any size.
+        if self.bytes > PAGE_BYTES && self.bytes > disk.len().ok()?.saturating_sub(self.offset).min(REGION_BYTES) {
+            return None;
+        }
+        buffer.resize(usize::try_from(self.bytes).ok()?, 0);
         disk.read(self.offset, buffer).ok()?;
         Some(Page { bytes: buffer, shape: self.shape }).filter(|page| page.checksum() == Some(self.checksum))
     }

@@ -151,6 +151,11 @@ impl Layer {
         Self { changes, owners, memo_keys: memos::keys_of(&block.block), commit: block.commit.clone() }
     }
 
+    /// Builds a layer that cannot be searched by owner or memo, and must not be written. That saves most of its memory.
+    pub fn without_indexes(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
+        Self { changes, owners: HashMap::new(), memo_keys: Vec::new(), commit: block.commit.clone() }
+    }
+
     pub fn commit(&self) -> &Commit {
         &self.commit
     }

@@ -3,8 +3,9 @@
 //!
 //! `tables` has the rows of `ledger.redb`, and `base` reads them as of one checkpoint. Each later
 //! block is a `layer` in memory, and an `overlay` joins both. `published` shares the current overlay
-//! between threads, and runs each `checkpoint`. `memos` keeps the index by memo complete.
+//! between threads, and `backlog` runs each `checkpoint`. `memos` keeps the index by memo complete.
 
+pub(super) mod backlog;
 pub(super) mod base;
 pub(super) mod checkpoint;
 pub(super) mod headers;
@@ -20,10 +21,11 @@ pub(super) mod undo;
 use crate::store::blocks::BlockStore;
 use crate::store::directory::DirectoryLock;
 use crate::store::{StoreError, StoreFile};
+use backlog::Checkpoints;
 pub(crate) use layer::Changes;
 use layer::Layer;
 use overlay::Overlay;
-use published::{Checkpoints, Published};
+use published::Published;
 use std::sync::Arc;
 use timecoin_protocol::engine::Ledger;
 use timecoin_protocol::hash::Txid;
@@ -148,13 +150,27 @@ impl LedgerStore {
         (overlay.layers().len(), overlay.rows())
     }
 
-    /// Writes all published blocks to the ledger file, so that the next start replays nothing. Used
-    /// at shutdown; may take a second.
+    /// Writes all published blocks to the ledger file, so that the next start replays nothing. May take
+    /// a minute on a large ledger.
     ///
     /// # Errors
     /// Storage failed. Nothing is lost: the next start replays the blocks.
     pub fn checkpoint(&self) -> Result<(), StoreError> {
         self.published.checkpoint()
+    }
+
+    /// Writes a checkpoint if the time of a stop allows it. Otherwise the blocks record their tip, since only the
+    /// checkpoint would show that a journal is stale, or a disk not mounted (D-10).
+    pub(crate) fn close(&self) -> Result<(), StoreError> {
+        if self.publisher.checkpoints.finish(&self.published)? {
+            return Ok(());
+        }
+        let overlay = self.published.overlay();
+        tracing::info!(
+            blocks = overlay.layers().len(),
+            "the ledger is not up to date; the next start applies its last blocks"
+        );
+        self.publisher.blocks.files().record_tip(overlay.tip())
     }
 
     /// Returns the cause of a ledger failure, which lookups report only as [`Unavailable`] (D-11).

@@ -7,6 +7,7 @@ use super::base::{Base, StoredEpoch};
 use super::checkpoint::{Net, net_changes};
 use super::layer::{Layer, OwnerChanges};
 use super::tables::{Rank, memo_key, place_of_key};
+use crate::bounds::{LAYERS_MAX, ROWS_MAX};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -48,6 +49,22 @@ impl Overlay {
         let layers: Vec<_> = self.layers.iter().filter(|layer| layer.changes().height() <= height).cloned().collect();
         let ledger = Self { layers, base: Arc::clone(&self.base) };
         (ledger.tip() == height).then_some(ledger)
+    }
+
+    /// Returns the ledger after the fewest layers that have `rows` rows, or after all.
+    pub fn oldest(&self, rows: usize) -> Self {
+        let mut missing = rows;
+        let is_needed = |layer: &&Arc<Layer>| {
+            let was_short = missing > 0;
+            missing = missing.saturating_sub(layer.changes().rows());
+            was_short
+        };
+        Self { layers: self.layers.iter().take_while(is_needed).cloned().collect(), base: Arc::clone(&self.base) }
+    }
+
+    /// Returns the size of the layers as a share of their limits, of which 1 makes the writer wait (D-10).
+    pub fn fill(&self) -> f64 {
+        (self.layers.len() as f64 / LAYERS_MAX as f64).max(self.rows() as f64 / ROWS_MAX as f64)
     }
 
     /// Returns the chain state after the last block.

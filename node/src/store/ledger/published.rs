@@ -1,37 +1,26 @@
-//! The published ledger and its background checkpoints (`SPEC.md` D-9…D-11).
+//! The published ledger, and the transactions that change its file (`SPEC.md` D-9, D-11).
 
+use super::backlog::Backlog;
 use super::base::Base;
 use super::checkpoint;
 use super::layer::Layer;
 use super::overlay::Overlay;
 use super::undo::Undo;
-use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS, LAYERS_MAX, ROWS_MAX};
+use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS};
 use crate::mutex::lock;
-use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::database::DatabaseFile;
 use crate::store::database::durable_write;
 use crate::store::{StoreError, StoreFile};
 use arc_swap::ArcSwap;
 use redb::WriteTransaction;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread::JoinHandle;
-
-/// A command for the checkpoint thread.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Order {
-    #[default]
-    Idle,
-    Checkpoint,
-    Stop,
-}
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 /// The published overlay, shared by the driver, the readers and the checkpoint thread.
 #[derive(Debug)]
 pub struct Published {
     pub(in crate::store) database: DatabaseFile,
     overlay: ArcSwap<Overlay>,
-    order: Mutex<Order>,
-    changed: Condvar,
+    pub(in crate::store) backlog: Backlog,
     failure: OnceLock<Arc<StoreError>>,
     /// Serializes checkpoints.
     checkpoint: Mutex<()>,
@@ -42,8 +31,7 @@ impl Published {
         Self {
             database,
             overlay: ArcSwap::from_pointee(Overlay::new(base)),
-            order: Mutex::default(),
-            changed: Condvar::new(),
+            backlog: Backlog::default(),
             failure: OnceLock::new(),
             checkpoint: Mutex::default(),
         }
@@ -81,16 +69,15 @@ impl Published {
         overlay.layers().len() >= CHECKPOINT_LAYERS || overlay.rows() >= CHECKPOINT_ROWS
     }
 
-    /// Returns whether the writer must wait for the checkpoint (D-10).
-    fn is_full(&self) -> bool {
-        let overlay = self.overlay();
-        overlay.layers().len() >= LAYERS_MAX || overlay.rows() >= ROWS_MAX
-    }
-
     /// Writes all published layers to the database, and switches readers to the result.
     pub fn checkpoint(&self) -> Result<(), StoreError> {
+        self.checkpoint_rows(usize::MAX)
+    }
+
+    /// Like [`checkpoint`](Self::checkpoint), but ends with the layer that brings it to `rows`.
+    pub fn checkpoint_rows(&self, rows: usize) -> Result<(), StoreError> {
         let alone = lock(&self.checkpoint);
-        let overlay = self.overlay.load_full();
+        let overlay = self.overlay().oldest(rows);
         if overlay.layers().is_empty() {
             return Ok(());
         }
@@ -119,106 +106,5 @@ impl Published {
         let base = Arc::new(base.map_err(|error| self.database.cause(error))?);
         self.overlay.rcu(|overlay| overlay.rebased(&base));
         Ok(())
-    }
-
-    /// Requests a checkpoint, and blocks while the backlog exceeds its limit (D-10).
-    fn request(&self) -> Result<(), StoreError> {
-        let mut order = lock(&self.order);
-        *order = Order::Checkpoint;
-        self.changed.notify_all();
-        while self.is_full() && self.failure.get().is_none() {
-            order = self.changed.wait(order).unwrap_or_else(PoisonError::into_inner);
-        }
-        drop(order);
-        self.failure().map_or(Ok(()), Err)
-    }
-
-    /// The body of the checkpoint thread: ends when told to, or when a checkpoint fails.
-    fn serve(&self) {
-        let _ended = Ended(self);
-        lower_priority(BEHIND_CONSENSUS);
-        loop {
-            let mut order = lock(&self.order);
-            while *order == Order::Idle {
-                order = self.changed.wait(order).unwrap_or_else(PoisonError::into_inner);
-            }
-            if *order == Order::Stop {
-                return;
-            }
-            *order = Order::Idle;
-            drop(order);
-            // Requests made during the last checkpoint were mostly served by it.
-            let outcome = if self.is_due() { self.checkpoint() } else { Ok(()) };
-            // Hold the lock to avoid a lost wakeup.
-            let _order = lock(&self.order);
-            if let Err(error) = outcome {
-                self.fail(error);
-            }
-            self.changed.notify_all();
-            if self.failure.get().is_some() {
-                return;
-            }
-        }
-    }
-}
-
-/// Notifies the driver if the thread panics, so that it does not wait forever.
-struct Ended<'a>(&'a Published);
-
-impl Drop for Ended<'_> {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let _order = lock(&self.0.order);
-            let _ = self.0.failure.set(Arc::new(StoreFile::Ledger.corrupt("a checkpoint panicked")));
-            self.0.changed.notify_all();
-        }
-    }
-}
-
-/// The thread on which checkpoints run.
-#[derive(Debug)]
-pub enum Checkpoints {
-    /// A background thread.
-    Background(CheckpointThread),
-    /// The driver's thread, which keeps simulations deterministic.
-    Inline,
-}
-
-impl Checkpoints {
-    /// Runs or requests a checkpoint if one is due.
-    pub fn run(&self, published: &Published) -> Result<(), StoreError> {
-        if let Some(failure) = published.failure() {
-            return Err(failure);
-        }
-        match self {
-            _ if !published.is_due() => Ok(()),
-            Self::Background(thread) => thread.published.request(),
-            Self::Inline => published.checkpoint(),
-        }
-    }
-}
-
-/// The checkpoint thread. Dropping this stops it after the current checkpoint.
-#[derive(Debug)]
-pub struct CheckpointThread {
-    published: Arc<Published>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl CheckpointThread {
-    pub fn start(published: &Arc<Published>) -> std::io::Result<Self> {
-        let shared = Arc::clone(published);
-        let thread = std::thread::Builder::new().name("checkpoint".to_owned()).spawn(move || shared.serve())?;
-        Ok(Self { published: Arc::clone(published), thread: Some(thread) })
-    }
-}
-
-impl Drop for CheckpointThread {
-    fn drop(&mut self) {
-        *lock(&self.published.order) = Order::Stop;
-        self.published.changed.notify_all();
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
     }
 }

@@ -53,17 +53,25 @@ pub const META_UNDO: &str = "undo";
 /// Key in `meta`, present if pruning has freed so much that the next start compacts the file.
 pub const META_SPARSE: &str = "sparse";
 
-/// Largest row that is ever read back, in bytes.
+/// Size that no stored block exceeds, in bytes.
 pub const ROW_BYTES_MAX: usize = 31 * 1024 * 1024;
+/// Size up to which every valid row keeps to the limits of a message (W-3), in bytes.
+const SHORT_ROW_BYTES_MAX: usize = 1024 * 1024;
 
 const _: () = assert!(
     BLOCK_BYTES_MAX + CLOSING_LISTED_BYTES_MAX + 3 * VALIDATORS_MAX * 70 + 1024 * 1024 < ROW_BYTES_MAX,
     "any block with its commits fits a row"
 );
 
-/// Decodes a row's value. A failure means that the row is corrupt.
+/// Decodes a row's value, whose checksum is right. A failure means that the row is corrupt.
 pub fn decode<T: Encode + Decode<()>>(bytes: &[u8]) -> Result<T, redb::Error> {
-    codec::decode(bytes, ROW_BYTES_MAX).map_err(|error| redb::Error::Corrupted(format!("a row is unreadable: {error}")))
+    // No rule limits the bonds of a state or the headers of a path, so no reader may.
+    let decoded = if bytes.len() > SHORT_ROW_BYTES_MAX {
+        codec::decode_trusted(bytes)
+    } else {
+        codec::decode(bytes, bytes.len())
+    };
+    decoded.map_err(|error| redb::Error::Corrupted(format!("a row is unreadable: {error}")))
 }
 
 /// Encodes a [`UTXOS`] key, which sorts like its outpoint.
@@ -146,6 +154,20 @@ fn joined<const N: usize>(parts: [&[u8]; 3]) -> [u8; N] {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    /// Regression test: with that many bonds, all nodes would have called their own checkpoint corrupt.
+    #[test]
+    fn a_row_may_have_more_bonds_than_a_message_w_3() {
+        let utxo = Utxo {
+            output: timecoin_testkit::bond(timecoin_protocol::keys::PublicKey([1; 32]), 1),
+            height: 1,
+            coinbase: false,
+        };
+        let bonds = vec![(OutPoint { txid: Txid([1; 32]), index: 0 }, utxo); 300_000];
+        let row = codec::encode(&bonds);
+        assert!(codec::decode::<Vec<(OutPoint, Utxo)>>(&row, row.len()).is_err());
+        assert!(decode::<Vec<(OutPoint, Utxo)>>(&row).unwrap() == bonds);
+    }
 
     proptest! {
         /// Key order matches logical order (D-7).

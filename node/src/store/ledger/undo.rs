@@ -6,7 +6,7 @@
 use super::base::Base;
 use super::checkpoint::has_closed_epoch;
 use super::overlay::Overlay;
-use super::tables::{META_UNDO, ROW_BYTES_MAX};
+use super::tables::META_UNDO;
 use crate::store::database::schema::META;
 use redb::WriteTransaction;
 use timecoin_protocol::codec::{Decode, Encode, encode};
@@ -36,7 +36,7 @@ impl Undo {
     /// Replaces the stored undo data, in the transaction that makes the tip of `ledger` the checkpoint.
     pub fn write(transaction: &WriteTransaction, ledger: &Overlay) -> Result<(), redb::Error> {
         let mut meta = transaction.open_table(META)?;
-        match Self::of(ledger).map(|undo| encode(&undo)).filter(|row| row.len() <= ROW_BYTES_MAX) {
+        match Self::of(ledger).map(|undo| encode(&undo)) {
             Some(row) => meta.insert(META_UNDO, row.as_slice())?,
             None => meta.remove(META_UNDO)?,
         };

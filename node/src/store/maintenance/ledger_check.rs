@@ -6,7 +6,7 @@ use crate::store::ledger::memos;
 use crate::store::ledger::overlay::Overlay;
 use crate::store::ledger::tables::{self, OWNER_UTXOS, Rank, owner_key};
 use crate::store::reader::set_of;
-use crate::store::{StoreError, StoreFile};
+use crate::store::{LongWork, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTable};
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::genesis::Genesis;
@@ -37,19 +37,20 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -
             return Err(fault("the hash of the unspent outputs"));
         }
     }
-    if !file.read(|| set_of(base.outputs()?))?.is_of(&state) {
+    let work = LongWork::counted("adding up the unspent outputs", state.utxo_count.saturating_mul(2));
+    if !file.read(|| set_of(base.outputs()?.inspect(|_| work.advance(1))))?.is_of(&state) {
         return Err(fault("the set of unspent outputs"));
     }
-    if !file.read(|| owned(ledger))?.is_of(&state) {
+    if !file.read(|| owned(ledger, &work))?.is_of(&state) {
         return Err(file.corrupt("the index of outputs by owner does not have the unspent outputs"));
     }
     Ok(state)
 }
 
 /// Reads the owner index, skipping rows with a wrong key.
-fn owned(ledger: &Database) -> Result<PartialUtxoSet, redb::Error> {
+fn owned(ledger: &Database, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
     let table = ledger.begin_read()?.open_table(OWNER_UTXOS)?;
-    let rows = table.iter()?.map(|row| row.map_err(redb::Error::from));
+    let rows = table.iter()?.inspect(|_| work.advance(1)).map(|row| row.map_err(redb::Error::from));
     set_of(rows.filter_map(|row| {
         row.and_then(|(key, utxo)| {
             let outpoint = tables::outpoint_of(key.value());

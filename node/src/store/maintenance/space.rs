@@ -11,7 +11,7 @@ use crate::store::ledger::base::Base;
 use crate::store::ledger::published::Published;
 use crate::store::open::shrink_ledger;
 use crate::store::snapshots::{adoption, retained};
-use crate::store::{ChainReader, Heights, KeptSnapshots, StoreError, StoreFile};
+use crate::store::{ChainReader, Heights, KeptSnapshots, LongWork, StoreError, StoreFile};
 use std::sync::Arc;
 use timecoin_protocol::genesis::Genesis;
 
@@ -56,7 +56,9 @@ impl Maintenance {
         let blocks = base.blocks(files, base.height())?;
         let before = blocks.kept();
         let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None)?;
+        let work = LongWork::begin("removing old blocks");
         KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune(epochs)?;
+        drop(work);
         // An interrupted run may have removed the blocks, without returning their space.
         blocks.files().shrink_table()?;
         shrink_ledger(&mut self.open(StoreFile::Ledger)?)?;

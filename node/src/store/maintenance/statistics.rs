@@ -5,7 +5,7 @@ use crate::store::blocks::BlockFiles;
 use crate::store::blocks::folder::FOLDER;
 use crate::store::database::schema;
 use crate::store::ledger::base::Base;
-use crate::store::{Heights, StoreError, StoreFile};
+use crate::store::{Heights, LongWork, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableHandle};
 use std::path::PathBuf;
 use timecoin_protocol::hash::GenesisHash;
@@ -56,6 +56,7 @@ impl Maintenance {
     /// # Errors
     /// A file is damaged or cannot be read.
     pub fn statistics(&self) -> Result<Statistics, StoreError> {
+        let _work = LongWork::begin("measuring the tables");
         let mut statistics = Statistics::default();
         let mut folder = None;
         for (file, path) in self.files() {

@@ -9,11 +9,10 @@ use crate::store::database::DatabaseFile;
 use crate::store::database::schema::{Layout, can_update, layout_of};
 use crate::store::journal::{JournalHead, Owner};
 use crate::store::ledger::base::Base;
-use crate::store::ledger::published::Published;
-use crate::store::ledger::rebuild::bring_up;
-use crate::store::open::{is_far_behind, last_durable, usable_blocks};
-use crate::store::{Heights, StoreError, StoreFile};
-use std::sync::Arc;
+use crate::store::ledger::overlay::Overlay;
+use crate::store::ledger::rebuild::replay;
+use crate::store::open::{last_durable, usable_blocks};
+use crate::store::{Heights, LongWork, StoreError, StoreFile};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
@@ -182,7 +181,7 @@ impl Check<'_> {
         };
         let tip = self.tip(&files, base.height(), head)?;
         let blocks = base.blocks(files, tip)?;
-        let ledger = self.ledger(database, base, &blocks, &mut sets);
+        let ledger = self.ledger(&database, base, &blocks, &mut sets);
         self.blocks(&blocks, ledger, sets)
     }
 
@@ -191,9 +190,12 @@ impl Check<'_> {
         let written = files.written(checkpoint)?;
         let (next, journal_tip) = (written.last.next(), head.as_ref().map(|head| head.tip));
         let waiting = files.last_beyond(written)?;
+        let was_recorded = files.recorded_tip()? >= next;
         match files.read(next) {
-            Err(fault) if waiting.is_some() || journal_tip >= Some(next) => self.note_damage(next, fault),
-            Ok(_) if waiting.is_some() => self.note_damage(next, files.fault(next, "it is missing")),
+            Err(fault) if waiting.is_some() || was_recorded || journal_tip >= Some(next) => {
+                self.note_damage(next, fault)
+            }
+            Ok(_) if waiting.is_some() || was_recorded => self.note_damage(next, files.fault(next, "it is missing")),
             _ => {}
         }
         let written = usable_blocks(files, written, checkpoint, head.as_ref())?;
@@ -206,15 +208,12 @@ impl Check<'_> {
     }
 
     /// Checks every kept block, and its rows in the indexes of `ledger`.
-    fn blocks(
-        &mut self,
-        blocks: &BlockStore,
-        mut ledger: Option<Arc<Published>>,
-        sets: KnownSets,
-    ) -> Result<(), StoreError> {
+    fn blocks(&mut self, blocks: &BlockStore, mut ledger: Option<Overlay>, sets: KnownSets) -> Result<(), StoreError> {
         let (kept, tip) = (blocks.kept(), blocks.tip());
         let mut check = ChainCheck::new(self.genesis, sets, if self.signatures { Height(1) } else { tip })?;
+        let work = LongWork::counted("checking the blocks", kept.len());
         for height in kept.iter() {
+            work.advance(1);
             if height.0.is_multiple_of(REPORT_BLOCKS) {
                 (self.progress)(&format!("blocks: {height} of {tip}"));
             }
@@ -228,9 +227,9 @@ impl Check<'_> {
             };
             // The transactions of a snapshot's block are not indexed (D-20).
             let is_indexed = height == Height(1) || blocks.has(Height(height.0 - 1));
-            if let Some(published) = ledger.as_ref().filter(|_| is_indexed)
-                && height <= published.overlay().tip()
-                && self.found.report.take(check_indexes(&published.overlay(), &block)).is_none()
+            if let Some(indexes) = ledger.as_ref().filter(|_| is_indexed)
+                && height <= indexes.tip()
+                && self.found.report.take(check_indexes(indexes, &block)).is_none()
             {
                 ledger = None;
             }
@@ -245,28 +244,22 @@ impl Check<'_> {
     }
 
     /// Checks the ledger and replays the blocks above its checkpoint, as at startup. Returns the
-    /// result and adds its validator sets to `sets`.
+    /// checkpoint and adds its validator sets to `sets`.
     fn ledger(
         &mut self,
-        database: DatabaseFile,
+        database: &DatabaseFile,
         base: Base,
-        blocks: &Arc<BlockStore>,
+        blocks: &BlockStore,
         sets: &mut KnownSets,
-    ) -> Option<Arc<Published>> {
+    ) -> Option<Overlay> {
         (self.progress)("ledger.redb: adding up the unspent outputs");
-        let state = self.found.report.take(check_ledger(&database, blocks, self.genesis))?;
+        let state = self.found.report.take(check_ledger(database, blocks, self.genesis))?;
         sets.add(&state);
-        // Skip the replay after an interrupted rebuild, which the next start resumes.
-        let published = if is_far_behind(&state, blocks.tip()) {
-            Arc::new(Published::new(database, base))
-        } else {
-            let (published, last) = self.found.report.take(bring_up(database, base, blocks, &self.genesis.params))?;
-            sets.add(&last);
-            published
-        };
+        let (ledger, last) = self.found.report.take(replay(base, blocks, &self.genesis.params))?;
+        sets.add(&last);
         self.found
             .report
             .note(StoreFile::Ledger, format!("{} unspent outputs after block {}", state.utxo_count, state.height));
-        Some(published)
+        ledger.at(state.height)
     }
 }

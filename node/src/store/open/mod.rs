@@ -18,8 +18,9 @@ use super::journal::history::{HistoryAt, HistoryHead};
 use super::journal::last_signed::{LastSigned, exposed_tip};
 use super::journal::open_history::{OpenHistory, discard_copy};
 use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
+use super::ledger::backlog::{CheckpointThread, Checkpoints};
 use super::ledger::base::Base;
-use super::ledger::published::{CheckpointThread, Checkpoints, Published};
+use super::ledger::published::Published;
 use super::ledger::rebuild::rebuild;
 use super::ledger::tables::META_SPARSE;
 use super::ledger::{LedgerStore, checkpoint};
@@ -290,6 +291,10 @@ impl Files {
             journal.reset(last_durable(real_tip, written, base.height()), Cause::OlderThanBlocks)?;
         }
         let (fit, tip) = fit::fit(&mut journal, written, base.height(), are_from_others)?;
+        // Segments do not overwrite the note of a stop. It must not vouch for the blocks that replace lost ones.
+        if files.is_migrated() && files.recorded_tip()? > written.last {
+            files.record_tip(tip)?;
+        }
         let blocks = base.blocks(files, tip)?;
         if let Some(file) = suspect {
             check_ledger(&database, &blocks, genesis)?;
@@ -356,16 +361,14 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
     StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state))
 }
 
-/// Refuses an empty `blocks/` that should have the checkpoint's block, unless a repair has accepted
+/// Refuses an empty `blocks/` that should have the last block of a checkpoint or a stop, unless a repair has accepted
 /// the loss. New blocks in a bare mount point would vanish when the disk is mounted (D-8).
 fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(), StoreError> {
     let folder = dir.join(FOLDER);
-    let is_lost = files.is_migrated() && checkpoint.0 > 0 && !files.has_place(checkpoint);
-    if is_lost
-        && folder.exists()
-        && segment_files(dir)?.is_empty()
-        && damage::load(dir).range_with(checkpoint).is_none()
-    {
+    let last = checkpoint.max(files.recorded_tip()?);
+    let is_lost = files.is_migrated() && last.0 > 0 && !files.has_place(last);
+    let is_accepted = || damage::load(dir).ranges().any(|range| *range.end() >= checkpoint);
+    if is_lost && folder.exists() && segment_files(dir)?.is_empty() && !is_accepted() {
         let cause =
             "it has none; is its disk mounted? If they are lost, run `timed db repair`, and the node fetches them";
         return Err(failed("find the blocks in", &folder)(std::io::Error::other(cause)));
@@ -413,7 +416,7 @@ fn past_of(head: Option<&HistoryHead>) -> Past {
 
 /// Returns whether more blocks are above the checkpoint than a running node allows, as after an
 /// interrupted rebuild. Replaying them in the engine would load them all into memory.
-pub(super) fn is_far_behind(state: &ChainState, tip: Height) -> bool {
+fn is_far_behind(state: &ChainState, tip: Height) -> bool {
     let layers_max = u64::try_from(LAYERS_MAX).unwrap_or(u64::MAX);
     tip.0.saturating_sub(state.height.0) > layers_max
 }

@@ -1,10 +1,14 @@
 //! Makes a snapshot this node's ledger (`SPEC.md` D-20, D-21, D-28).
 //!
-//! The running node builds databases from the snapshot beside its own. The next start adopts them.
+//! A finished download waits in `next/` for the next start, and its outputs are written once:
+//!
+//! - A node without blocks builds new databases beside its own, while it keeps answering. The start only renames them.
+//! - A node with blocks keeps their indexes, so the start replaces the outputs in its own ledger.
 
-use super::file::{SnapshotError, SnapshotFile, Summary};
+use super::file::{Output, SnapshotError, SnapshotFile, Summary};
+use super::load::replace_outputs;
 use super::retained::{SUFFIX_UNFINISHED, files_in};
-use super::trust::Trust;
+use super::trust::{Trust, check_own};
 use crate::platform::link_target;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, META, layout_of, write_network};
@@ -13,23 +17,28 @@ use crate::store::directory::{DirectoryLock, failed, remove};
 use crate::store::ledger::base::{Base, EarlierRun};
 use crate::store::ledger::checkpoint;
 use crate::store::ledger::rebuild::bring_up;
-use crate::store::ledger::tables::{META_BEGIN, META_EARLIER, META_PATH, OWNER_UTXOS, UTXOS};
+use crate::store::ledger::tables::{META_BEGIN, META_EARLIER, META_PATH};
 use crate::store::rename::rename_durably;
-use crate::store::{StoreError, StoreFile};
+use crate::store::{LongWork, StoreError, StoreFile};
 use crate::wallet::{directory_of, sync_directory};
-use redb::{Key, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use redb::WriteTransaction;
 use std::path::Path;
-use timecoin_protocol::block::Commit;
+use std::sync::atomic::AtomicBool;
+use timecoin_protocol::block::{Commit, CommittedBlock};
+use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
 use timecoin_protocol::trust::{Checkpoint, SignedHeader};
+use timecoin_protocol::validator::Height;
 
-/// Directory in which new databases are built while the current ones are in use.
-const UNFINISHED: &str = "next.part";
-/// Directory of finished databases, which replace the current ones at the next start.
+/// Directory of a download or of new databases, while they are written.
+pub(super) const UNFINISHED: &str = "next.part";
+/// Directory of a finished download or of finished databases, which the next start adopts.
 pub(in crate::store) const FINISHED: &str = "next";
+/// Name of the downloaded snapshot in both directories.
+pub(super) const DOWNLOAD: &str = "download";
 
 /// Initializes the data directory `dir` from a snapshot.
 ///
@@ -54,26 +63,70 @@ pub fn import_snapshot(dir: &Path, genesis: &Genesis, file: &Path, trust: Trust<
     if has(StoreFile::Ledger) || has(StoreFile::Blocks) {
         return Err(SnapshotError::NotNew(dir.to_owned()));
     }
-    let mut parts = (0..=u8::MAX).map(|first| Ok(handover.check_part(first, snapshot.part(first)?)?));
-    let summary = prepare(dir, genesis, &handover, &mut parts)?;
+    let summary = prepare_file(dir, genesis, snapshot, &AtomicBool::new(false))?;
     finish(dir, genesis)?;
     Ok(summary)
 }
 
-/// Builds databases from a snapshot, which `dir` adopts when it is next opened.
+/// Turns the download in `dir` into databases. A failure deletes it, but after a stop the next start tries again.
+pub(crate) fn prepare_download(dir: &Path, genesis: &Genesis, stopped: &AtomicBool) -> Result<Summary, SnapshotError> {
+    let prepared = open_download(dir, genesis).and_then(|snapshot| prepare_file(dir, genesis, snapshot, stopped));
+    if !matches!(prepared, Ok(_) | Err(SnapshotError::Stopped)) {
+        remove(&dir.join(FINISHED))?;
+    }
+    prepared
+}
+
+fn open_download(dir: &Path, genesis: &Genesis) -> Result<SnapshotFile, SnapshotError> {
+    let snapshot = SnapshotFile::open(&dir.join(FINISHED).join(DOWNLOAD))?;
+    check_own(&snapshot.handover()?, genesis).map(|_| snapshot)
+}
+
+fn prepare_file(
+    dir: &Path,
+    genesis: &Genesis,
+    snapshot: SnapshotFile,
+    stopped: &AtomicBool,
+) -> Result<Summary, SnapshotError> {
+    let state = snapshot.state(genesis.hash(), stopped)?;
+    prepare_with(dir, genesis, &snapshot.handover()?, move |transaction| {
+        replace_outputs(transaction, &mut snapshot.pieces(), state.utxo_count, dir, stopped)?;
+        Ok(state)
+    })
+}
+
+/// Builds databases from checked parts, which `dir` adopts when it is next opened.
 pub(in crate::store) fn prepare(
     dir: &Path,
     genesis: &Genesis,
     handover: &Handover,
     parts: &mut dyn Iterator<Item = Result<CheckedPart, SnapshotError>>,
 ) -> Result<Summary, SnapshotError> {
+    prepare_with(dir, genesis, handover, |transaction| {
+        let mut set = PartialUtxoSet::default();
+        let mut pieces = parts.map(|part| part.inspect(|part| set.add(part)).map(|part| part.outputs().to_vec()));
+        replace_outputs(transaction, &mut pieces, 0, dir, &AtomicBool::new(false))?;
+        Ok(handover.state_with(set, &genesis.hash())?)
+    })
+}
+
+/// Builds the databases in `next/`. `fill` writes the checked outputs, and returns the state that has them.
+fn prepare_with(
+    dir: &Path,
+    genesis: &Genesis,
+    handover: &Handover,
+    fill: impl FnOnce(&WriteTransaction) -> Result<ChainState, SnapshotError>,
+) -> Result<Summary, SnapshotError> {
     let (unfinished, finished) = (dir.join(UNFINISHED), dir.join(FINISHED));
     let making = SnapshotError::of_file("make", &unfinished);
     remove(&unfinished)?;
     std::fs::create_dir(&unfinished).map_err(&making)?;
-    let result = make(&unfinished, genesis, handover, parts);
+    let result = make(&unfinished, genesis, handover, fill);
     match result {
-        Ok(_) => rename_durably(&unfinished, &finished).map_err(making)?,
+        Ok(_) => {
+            remove(&finished)?;
+            rename_durably(&unfinished, &finished).map_err(making)?;
+        }
         Err(_) => _ = remove(&unfinished),
     }
     result
@@ -91,24 +144,29 @@ pub fn remove_unfinished(dir: &Path) -> Result<(), StoreError> {
 /// Removes partial snapshots from a locked directory.
 pub(in crate::store) fn remove_parts(dir: &Path) -> Result<(), StoreError> {
     remove(&dir.join(UNFINISHED))?;
+    remove(&dir.join(FINISHED).join(DOWNLOAD))?;
     files_in(dir)
         .filter(|path| path.extension().is_some_and(|suffix| suffix == SUFFIX_UNFINISHED))
         .try_for_each(|path| remove(&path))
 }
 
-/// Adopts [prepared](prepare) databases in `dir`. Safe to interrupt and repeat: the block is in place
+/// Adopts the download or the databases in `next/`. Safe to interrupt and repeat: the block is in place
 /// before the ledger changes, and the ledger changes at once.
 pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), StoreError> {
     remove(&dir.join(UNFINISHED))?;
     let next = dir.join(FINISHED);
     let (new_ledger, new_blocks) = (next.join(StoreFile::Ledger.name()), next.join(StoreFile::Blocks.name()));
+    if next.join(DOWNLOAD).exists() {
+        // A download that fails, as on a full disk, must not fail every later start too.
+        load_download(dir, genesis).or_else(|error| remove(&next).and(give_up(error)))?;
+    }
     if !new_ledger.exists() {
         return remove(&next);
     }
     match own_ledger(dir, genesis)? {
         // An earlier release, too, moves the blocks first. It may also have deleted them after joining.
         Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
-            join(dir, own, &next, genesis)?;
+            join_databases(dir, own, &next, genesis).or_else(give_up)?;
             remove(&new_ledger)?;
             sync_directory(&next).map_err(failed("sync the directory", &next))?;
         }
@@ -126,6 +184,28 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         }
     }
     remove(&next)
+}
+
+/// Lets a start go on without its snapshot, unless storage has failed.
+fn give_up(error: SnapshotError) -> Result<(), StoreError> {
+    match error {
+        SnapshotError::Store(error) => return Err(error),
+        error => tracing::warn!(%error, "the downloaded snapshot is unusable, and is fetched again; check the disk"),
+    }
+    Ok(())
+}
+
+/// Writes the download into the node's own files or, if it has no blocks, into databases in `next/`.
+fn load_download(dir: &Path, genesis: &Genesis) -> Result<(), SnapshotError> {
+    let never = AtomicBool::new(false);
+    let Some(own) = own_ledger(dir, genesis)? else { return prepare_download(dir, genesis, &never).map(drop) };
+    let snapshot = open_download(dir, genesis)?;
+    if is_useful(snapshot.height(), dir, &own, genesis)? {
+        let handover = snapshot.handover()?;
+        let state = snapshot.state(genesis.hash(), &never)?;
+        join(dir, own, genesis, (&state, &handover.block, &handover.path_onwards()), &mut snapshot.pieces())?;
+    }
+    Ok(())
 }
 
 /// Moves a database from `next` to `dir`, unless that is done. A link stays, and may lead to another disk (D-8).
@@ -163,62 +243,66 @@ fn own_ledger(dir: &Path, genesis: &Genesis) -> Result<Option<DatabaseFile>, Sto
     Ok(has_blocks.then_some(ledger))
 }
 
-/// Moves the snapshot in `next` into the node's own files, unless they are as new. Their blocks and
-/// indexes stay (D-28).
-fn join(dir: &Path, own: DatabaseFile, next: &Path, genesis: &Genesis) -> Result<(), StoreError> {
-    let (file, network) = (StoreFile::Ledger, genesis.hash());
+/// Returns whether a snapshot saves more than its own block. Otherwise it is not worth a gap in the indexes.
+fn is_useful(height: Height, dir: &Path, own: &DatabaseFile, genesis: &Genesis) -> Result<bool, StoreError> {
+    Ok(BlockFiles::open(dir, genesis.hash())?.written(Base::of(own)?.height())?.last.next() < height)
+}
+
+/// Joins the databases in `next`, which an earlier release has built, or this node before its first block arrived.
+fn join_databases(dir: &Path, own: DatabaseFile, next: &Path, genesis: &Genesis) -> Result<(), SnapshotError> {
+    let file = StoreFile::Ledger;
     let new = DatabaseFile::open(file, &next.join(file.name()))?;
-    let (own_base, new_base) = (Base::of(&own)?, Base::of(&new)?);
-    let files = BlockFiles::open(dir, network)?;
-    let last = files.written(own_base.height())?.last;
-    // A snapshot that saves no more than its own block is not worth a gap in the indexes.
-    if last.next() >= new_base.height() {
+    let base = Base::of(&new)?;
+    if !is_useful(base.height(), dir, &own, genesis)? {
         return Ok(());
     }
-    let new_blocks = new_base.blocks(BlockFiles::open(next, network)?, new_base.height())?;
-    let (state, _) = new_base.resume(&new_blocks)?;
-    let block = new_blocks.block(state.height)?.ok_or_else(|| new_base.block_gone())?;
-    let mut earlier = file.read(|| own_base.earlier())?;
-    earlier.push(EarlierRun { path: file.read(|| own_base.path())?, last });
-    let blocks = own_base.blocks(files, last)?;
-    let (ledger, _) = bring_up(own, own_base, &blocks, &genesis.params)?;
-    blocks.files().write(&[&block])?;
-    ledger.change(|transaction| {
-        let snapshot = new.begin_read()?;
-        replace_table(transaction, &snapshot, UTXOS)?;
-        replace_table(transaction, &snapshot, OWNER_UTXOS)?;
+    let blocks = base.blocks(BlockFiles::open(next, genesis.hash())?, base.height())?;
+    let (state, _) = base.resume(&blocks)?;
+    let block = blocks.block(state.height)?.ok_or_else(|| base.block_gone())?;
+    let mut outputs = file.read(|| base.outputs())?;
+    let next_piece = || Ok(file.read(|| outputs.by_ref().take(SNAPSHOT_PIECE_OUTPUTS).collect::<Result<Vec<_>, _>>())?);
+    let mut pieces = std::iter::repeat_with(next_piece).take_while(|piece| !piece.as_ref().is_ok_and(Vec::is_empty));
+    join(dir, own, genesis, (&state, &block, &file.read(|| base.path())?), &mut pieces)
+}
+
+/// Moves a checked snapshot into the node's own files. Their blocks and indexes stay (D-28).
+fn join(
+    dir: &Path,
+    own: DatabaseFile,
+    genesis: &Genesis,
+    (state, block, path): (&ChainState, &CommittedBlock, &[SignedHeader]),
+    pieces: &mut dyn Iterator<Item = Result<Vec<Output>, SnapshotError>>,
+) -> Result<(), SnapshotError> {
+    let file = StoreFile::Ledger;
+    let base = Base::of(&own)?;
+    let files = BlockFiles::open(dir, genesis.hash())?;
+    let last = files.written(base.height())?.last;
+    let mut earlier = file.read(|| base.earlier())?;
+    earlier.push(EarlierRun { path: file.read(|| base.path())?, last });
+    let blocks = base.blocks(files, last)?;
+    let (ledger, _) = bring_up(own, base, &blocks, &genesis.params)?;
+    let transaction = file.tried(|| durable_write(&ledger.database))?;
+    replace_outputs(&transaction, pieces, state.utxo_count, dir, &AtomicBool::new(false))?;
+    blocks.files().write(&[block])?;
+    Ok(file.tried(|| {
         transaction.open_table(META)?.insert(META_EARLIER, encode(&earlier).as_slice())?;
-        write_begin(transaction, &state, &block.commit, &new_base.path()?)
-    })
+        commit_at(transaction, state, &block.commit, path)
+    })?)
 }
 
-fn replace_table<K: Key + 'static>(
-    transaction: &WriteTransaction,
-    source: &ReadTransaction,
-    table: TableDefinition<'static, K, &'static [u8]>,
-) -> Result<(), redb::Error> {
-    transaction.delete_table(table)?;
-    let mut target = transaction.open_table(table)?;
-    for row in source.open_table(table)?.iter()? {
-        let (key, value) = row?;
-        target.insert(key.value(), value.value())?;
-    }
-    Ok(())
-}
-
-/// Makes the block of a snapshot the checkpoint. `path` leads to it.
-fn write_begin(
-    transaction: &WriteTransaction,
+/// Commits a ledger with the block of a snapshot as its checkpoint. `path` leads to that block.
+fn commit_at(
+    transaction: WriteTransaction,
     state: &ChainState,
     commit: &Commit,
     path: &[SignedHeader],
 ) -> Result<(), redb::Error> {
-    checkpoint::write_first(transaction, state)?;
-    checkpoint::write_commit(transaction, commit, state)?;
-    let mut meta = transaction.open_table(META)?;
-    meta.insert(META_PATH, encode(&path).as_slice())?;
-    meta.insert(META_BEGIN, state.height.0.to_le_bytes().as_slice())?;
-    Ok(())
+    let _work = LongWork::begin("syncing the ledger of the snapshot");
+    checkpoint::write_first(&transaction, state)?;
+    checkpoint::write_commit(&transaction, commit, state)?;
+    transaction.open_table(META)?.insert(META_PATH, encode(&path).as_slice())?;
+    transaction.open_table(META)?.insert(META_BEGIN, state.height.0.to_le_bytes().as_slice())?;
+    Ok(transaction.commit()?)
 }
 
 /// Builds both databases. The ledger is committed last, and only after full verification.
@@ -226,24 +310,17 @@ fn make(
     dir: &Path,
     genesis: &Genesis,
     handover: &Handover,
-    parts: &mut dyn Iterator<Item = Result<CheckedPart, SnapshotError>>,
+    fill: impl FnOnce(&WriteTransaction) -> Result<ChainState, SnapshotError>,
 ) -> Result<Summary, SnapshotError> {
     let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
     // Without a folder, so that adopting the block is one rename.
     BlockFiles::new(create(StoreFile::Blocks)?, None, genesis.hash())?.write(&[&handover.block])?;
     let ledger = create(StoreFile::Ledger)?;
     let transaction = StoreFile::Ledger.tried(|| durable_write(&ledger))?;
-    let mut set = PartialUtxoSet::default();
-    for part in parts {
-        let part = part?;
-        set.add(&part);
-        StoreFile::Ledger.tried(|| checkpoint::write_new(&transaction, part.outputs()))?;
-    }
-    let state: ChainState = handover.state_with(set, &genesis.hash())?;
+    let state = fill(&transaction)?;
     StoreFile::Ledger.tried(|| {
         write_network(&transaction, StoreFile::Ledger, genesis.hash())?;
-        write_begin(&transaction, &state, &handover.block.commit, &handover.path_onwards())?;
-        Ok::<_, redb::Error>(transaction.commit()?)
+        commit_at(transaction, &state, &handover.block.commit, &handover.path_onwards())
     })?;
     Ok(Summary { block: Checkpoint::of(&state), outputs: state.utxo_count })
 }

@@ -1,8 +1,8 @@
 //! Snapshots kept for joining nodes (`SPEC.md` D-21), and snapshots exported by the operator.
 
-use super::file::{SnapshotError, SnapshotFile, Summary, write_snapshot};
-use super::trust::Trust;
-use crate::bounds::{DISK_FREE_BYTES_MIN, SNAPSHOTS_KEPT};
+use super::file::{SnapshotError, SnapshotFile, Summary, check_room, write_snapshot};
+use super::trust::check_own;
+use crate::bounds::SNAPSHOTS_KEPT;
 use crate::mutex::lock;
 use crate::platform::free_bytes;
 use crate::store::blocks::BlockFiles;
@@ -13,12 +13,12 @@ use crate::store::ledger::base::Base;
 use crate::store::ledger::checkpoint::has_closed_epoch;
 use crate::store::ledger::headers;
 use crate::store::ledger::overlay::Overlay;
+use crate::store::ledger::rebuild::replay;
 use crate::store::ledger::undo::Undo;
 use crate::store::rename::rename_durably;
-use crate::store::{ChainReader, StoreError, StoreFile, StoredEpoch};
+use crate::store::{ChainReader, LongWork, StoreError, StoreFile, StoredEpoch};
 use arc_swap::ArcSwap;
 use std::cmp::Reverse;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -48,7 +48,8 @@ pub struct KeptSnapshots {
     /// Snapshot files, newest first.
     files: ArcSwap<Vec<Arc<SnapshotFile>>>,
     writing: Mutex<()>,
-    stopped: AtomicBool,
+    /// Whether the node stops, which ends all work on snapshots.
+    pub(crate) stopped: AtomicBool,
 }
 
 impl KeptSnapshots {
@@ -58,12 +59,12 @@ impl KeptSnapshots {
         Self { chain, genesis, files: ArcSwap::default(), writing: Mutex::default(), stopped: AtomicBool::new(false) }
     }
 
-    /// Checks the snapshots written before the node started, and loads the intact ones.
+    /// Loads the snapshots written before the node started, and removes the damaged ones. They are served
+    /// meanwhile, since a request checks the part that it needs.
     pub fn find(&self) {
         let paths = self.chain.dir().into_iter().flat_map(files_in);
         let files = paths.filter_map(|path| match SnapshotFile::open(&path).and_then(|file| self.checked(file)) {
             Ok(file) => Some(Arc::new(file)),
-            Err(SnapshotError::Stopped) => None,
             Err(error) => {
                 // An incomplete file, or one whose blocks are gone, is no sign of a bad disk.
                 if path.extension().is_some_and(|suffix| suffix == SUFFIX) && !matches!(error, SnapshotError::NoBlock) {
@@ -75,23 +76,25 @@ impl KeptSnapshots {
         });
         let mut files: Vec<_> = files.collect();
         files.sort_unstable_by_key(|file| Reverse(file.height()));
-        self.files.store(Arc::new(files));
+        self.files.store(Arc::new(files.clone()));
+        for file in files {
+            file.check(&self.stopped).unwrap_or_else(|error| self.remove_damaged(&file, &error));
+        }
     }
 
-    /// Checks a snapshot as a joining node does, since its format has no checksums.
+    fn remove_damaged(&self, file: &SnapshotFile, error: &SnapshotError) {
+        if !matches!(error, SnapshotError::Stopped) {
+            tracing::warn!(path = %file.path().display(), %error, "removing a damaged snapshot; check the disk");
+            self.remove(|kept| kept.height() == file.height());
+        }
+    }
+
+    /// Checks all of a snapshot but its outputs.
     fn checked(&self, file: SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         if !(self.chain.first_block()..=self.chain.tip()).contains(&file.height()) {
             return Err(SnapshotError::NoBlock);
         }
-        let handover = file.handover()?;
-        let block = Some(handover.block.block.header.hash());
-        Trust { block, checkpoints: &[], known: None, now_ms: 0 }.check(&handover, &self.genesis)?;
-        for part in 0..=u8::MAX {
-            if self.stopped.load(Ordering::Relaxed) {
-                return Err(SnapshotError::Stopped);
-            }
-            handover.check_part(part, file.part(part)?)?;
-        }
+        check_own(&file.handover()?, &self.genesis)?;
         Ok(file)
     }
 
@@ -120,9 +123,8 @@ impl KeptSnapshots {
     #[must_use]
     pub fn answer(&self, request: SnapshotRequest) -> Option<Vec<u8>> {
         self.files.load().iter().find_map(|file| {
-            file.answer(request).unwrap_or_else(|error| {
-                tracing::warn!(path = %file.path().display(), %error, "removing a damaged snapshot; check the disk");
-                self.remove(|kept| kept.height() == file.height());
+            file.answer(request, &self.stopped).unwrap_or_else(|error| {
+                self.remove_damaged(file, &error);
                 None
             })
         })
@@ -132,11 +134,18 @@ impl KeptSnapshots {
     /// running.
     ///
     /// # Errors
-    /// [`SnapshotError`]
+    /// [`SnapshotError`], also if the file would bring the node close to stopping (D-23).
     pub fn keep(&self, height: Height) -> Result<(), SnapshotError> {
+        // On a tight disk the older one goes first. Otherwise no new one would ever fit.
+        if check_room(&self.folder(), self.bytes_max()).is_err()
+            && let Some(newest) = self.files.load().first().map(|file| file.height())
+        {
+            self.remove(|file| file.height() < newest);
+        }
         let before = self.files.load_full();
         let (file, _) = self.write(height, &self.folder())?;
-        let mut files = vec![Arc::new(SnapshotFile::open(&file)?)];
+        let newest = SnapshotFile::open_written(&file).inspect_err(|_| _ = std::fs::remove_file(&file))?;
+        let mut files = vec![Arc::new(newest)];
         files.extend(before.iter().filter(|file| file.height() != height).cloned());
         for old in files.split_off(files.len().min(SNAPSHOTS_KEPT)) {
             let _ = std::fs::remove_file(old.path());
@@ -159,11 +168,7 @@ impl KeptSnapshots {
             return Ok(None);
         }
         let ledger = self.chain.ledger();
-        let (state, folder) = (ledger.state(), self.folder());
-        let needed = state.utxo_count.saturating_mul(OUTPUT_BYTES).saturating_add(DISK_FREE_BYTES_MIN);
-        if free_bytes(&folder).or_else(|| free_bytes(self.chain.dir()?)).is_some_and(|free| free < needed) {
-            return Err(SnapshotError::of_file("write into", &folder)(ErrorKind::StorageFull.into()));
-        }
+        let state = ledger.state();
         let height = Height(state.height.0.saturating_sub(u64::from(has_closed_epoch(state))));
         self.keep(height).map(|()| Some(height))
     }
@@ -217,6 +222,11 @@ impl KeptSnapshots {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
+    /// Returns the space that a snapshot of the present ledger may take.
+    fn bytes_max(&self) -> u64 {
+        self.chain.ledger().state().utxo_count.saturating_mul(OUTPUT_BYTES)
+    }
+
     fn folder(&self) -> PathBuf {
         self.chain.dir().unwrap_or(Path::new("")).join(FOLDER)
     }
@@ -242,6 +252,8 @@ impl KeptSnapshots {
         let file = dir.join(format!("chain-{height}.{SUFFIX}"));
         let part = file.with_extension(SUFFIX_UNFINISHED);
         let _ = std::fs::remove_file(&part); // left over from a killed process
+        // All validators write at the same block, so on equal disks they would all stop together.
+        check_room(dir, self.bytes_max())?;
         let written = write(&ledger, undo, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
         if written.is_err() {
             let _ = std::fs::remove_file(&part);
@@ -275,9 +287,13 @@ pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Sum
     let database = DatabaseFile::look_at(StoreFile::Ledger, dir)?.ok_or_else(no_data)?;
     layout_of(StoreFile::Ledger, &database, genesis.hash())?; // refuses another network
     let base = Base::of(&database)?;
-    let blocks = base.blocks(BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?, base.height())?;
-    let written =
-        write(&Overlay::new(base), None, |height| blocks.block(height), genesis, file, &AtomicBool::new(false));
+    let files = BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?;
+    // Without the journal, only these blocks are known to be recorded (D-3).
+    let last = files.recorded_tip()?.clamp(base.height(), files.written(base.height())?.last);
+    let blocks = base.blocks(files, last)?;
+    let (ledger, _) = replay(base, &blocks, &genesis.params)?;
+    let _work = LongWork::begin("writing the snapshot");
+    let written = write(&ledger, None, |height| blocks.block(height), genesis, file, &AtomicBool::new(false));
     if matches!(written, Err(SnapshotError::Store(_))) {
         let _ = std::fs::remove_file(file);
     }

@@ -22,6 +22,12 @@ pub struct Trust<'a> {
     pub now_ms: u64,
 }
 
+/// Checks a snapshot that this node has stored for damage, except for its outputs.
+pub(super) fn check_own(handover: &Handover, genesis: &Genesis) -> Result<Checkpoint, SnapshotError> {
+    let block = Some(handover.block.block.header.hash());
+    Trust { block, checkpoints: &[], known: None, now_ms: 0 }.check(handover, genesis)
+}
+
 impl Trust<'_> {
     /// Verifies a snapshot, except for its outputs, and checks that its block is on the chain.
     ///

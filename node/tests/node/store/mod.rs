@@ -2,6 +2,7 @@
 
 mod damage;
 mod directory;
+mod downloads;
 mod history;
 mod journal;
 mod maintenance;

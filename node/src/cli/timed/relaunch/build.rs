@@ -12,10 +12,12 @@ use crate::cli::timed::genesis::{
 use crate::clock::date;
 use crate::config::GenesisFile;
 use crate::exit::Exit;
-use crate::relaunch::{Bond, Carried, MAGIC, Outcome, RelaunchError, Survivors};
+use crate::relaunch::{Bond, Carried, Dust, MAGIC, Outcome, RelaunchError, Survivors};
 use crate::wallet::{format_time, parse_amount};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::{BufWriter, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use timecoin_client::text::{TEXT_BYTES_MAX, read_text};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -60,7 +62,6 @@ pub struct BuildArgs {
 }
 
 /// The files of a relaunch, by kind.
-#[derive(Default)]
 struct Inputs {
     survivors: Survivors,
     receipts: Vec<(PathBuf, Receipt)>,
@@ -71,9 +72,11 @@ impl Inputs {
     /// Adds a file according to its content.
     fn add(&mut self, path: &Path) -> Result<(), Failure> {
         let unreadable = |source| Problems(vec![Problem::Unreadable { path: path.to_owned(), source }]);
-        let bytes = std::fs::read(path).map_err(unreadable)?;
-        if bytes.starts_with(MAGIC) || path.extension().is_some_and(|suffix| suffix == "export") {
-            return self.survivors.add(path.to_owned(), &bytes).map_err(refused);
+        let file = File::open(path).map_err(unreadable)?;
+        let mut start = Vec::new();
+        (&file).take(MAGIC.len() as u64).read_to_end(&mut start).map_err(unreadable)?;
+        if start == MAGIC || path.extension().is_some_and(|suffix| suffix == "export") {
+            return self.survivors.add(path.to_owned(), start.chain(file)).map_err(refused);
         }
         // Mail programs break long lines.
         let text = read_text(path).map_err(unreadable)?.to_lowercase().split_whitespace().collect::<String>();
@@ -93,7 +96,9 @@ impl Inputs {
 
 impl BuildArgs {
     pub(super) fn run(&self, output: Output) -> Result<Exit, Failure> {
-        let mut inputs = Inputs::default();
+        // The new directory is made only for a result.
+        let scratch = self.output.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+        let mut inputs = Inputs { survivors: Survivors::new(scratch), receipts: Vec::new(), declarations: Vec::new() };
         self.files.iter().try_for_each(|path| inputs.add(path))?;
         let outcome = inputs.survivors.settle(&inputs.receipts).map_err(refused)?;
         if !outcome.coverage.is_enough && !self.accept_loss {
@@ -115,7 +120,7 @@ impl BuildArgs {
         let file = GenesisFile { genesis, bootstrap, checkpoints: Vec::new() };
         self.write(&file, &outcome.carried)?;
         self.start.warn_if_odd(output);
-        self.report(&file.genesis, &outcome, &allotment.dust, output);
+        self.report(&file.genesis, &outcome, &allotment.dust, output)?;
         Ok(Exit::Ok)
     }
 
@@ -149,21 +154,22 @@ impl BuildArgs {
         files.iter().try_for_each(|(path, text)| publish(path, text.as_bytes()))
     }
 
-    fn report(&self, genesis: &Genesis, outcome: &Outcome, dust: &[(Owner, Amount)], output: Output) {
+    fn report(&self, genesis: &Genesis, outcome: &Outcome, dust: &Dust, output: Output) -> Result<(), Failure> {
         let Outcome { carried, coverage, fees, balances, .. } = outcome;
         let address = |owner: &Owner| address_text(owner, genesis.network);
         let (hash, supply) = (genesis.hash(), genesis.supply().unwrap_or_default());
         let path = genesis_file(&self.output);
         let warnings = warnings(genesis, outcome);
-        let dropped: Vec<_> =
-            dust.iter().map(|(owner, amount)| json!({"address": address(owner), "amount": amount})).collect();
         let value = json!({
             "genesis": path, "genesis_hash": hash, "network": genesis.name, "time_ms": genesis.time_ms,
             "old_genesis": carried.old_genesis, "old_height": carried.old_height, "old_block": carried.old_block,
             "weight_permille": coverage.permille, "payments": carried.txids.len(), "owners": owners(genesis),
-            "supply": supply, "fees": fees, "burned": balances.burned, "dust": dropped,
+            "supply": supply, "fees": fees, "burned": balances.burned, "dust": [],
             "payments_per_second_max": payments_per_second(&genesis.params), "warnings": warnings,
         });
+        if output.json {
+            return print_with_dust(&value, dust, genesis.network);
+        }
         output.result(&value, || {
             let bonds = genesis.outputs.iter().filter_map(|output| match output.lock {
                 Lock::Bond { validator, owner } => {
@@ -171,8 +177,7 @@ impl BuildArgs {
                 }
                 Lock::Address(_) | Lock::Unbonding { .. } => None,
             });
-            let dust_sum = Amount::checked_sum(dust.iter().map(|(_, amount)| *amount)).unwrap_or_default();
-            let dust_text = format!("{} TIME of {} owners (--json lists them)", format_time(dust_sum), dust.len());
+            let dust_text = format!("{} TIME of {} owners (--json lists them)", format_time(dust.sum), dust.owners);
             let facts = [
                 ("old network", carried.old_genesis.to_string()),
                 ("last block", format!("{}, {}", carried.old_height, carried.old_block)),
@@ -198,6 +203,30 @@ impl BuildArgs {
             )
         });
         warnings.iter().for_each(|warning| output.note(warning));
+        Ok(())
+    }
+}
+
+/// Prints a result with its empty list `dust` filled. That list can have millions of entries, so it is never in memory.
+fn print_with_dust(value: &Value, dust: &Dust, network: NetworkKind) -> Result<(), Failure> {
+    const LIST: &str = r#""dust":["#;
+    let text = value.to_string();
+    let (before, after) = text.split_once(LIST).unwrap_or((&text, ""));
+    let mut out = BufWriter::new(std::io::stdout().lock());
+    let mut written = write!(out, "{before}{LIST}");
+    let mut separator = "";
+    dust.balances.for_each(|(owner, amount)| {
+        if written.is_ok() {
+            let entry = json!({"address": address_text(&owner, network), "amount": amount});
+            written = write!(out, "{}{entry}", std::mem::replace(&mut separator, ","));
+        }
+        Ok::<_, Failure>(())
+    })?;
+    match written.and_then(|()| writeln!(out, "{after}")).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(failed("write to", Path::new("standard output"))(error))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -1,19 +1,25 @@
 //! `timed relaunch export`: a survivor leaves the old network, and writes down all that it knows.
 
-use super::{ARCHIVE, check_vacant, open_history, publish, refused, validator_of};
+use super::{ARCHIVE, failed, open_history, refused, validator_of};
 use crate::cli::devnet::genesis_file;
-use crate::cli::failure::Failure;
+use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::genesis::short;
 use crate::config::read_genesis;
 use crate::exit::Exit;
+use crate::platform::{link_target, make_public};
 use crate::relaunch::{Export, RelaunchError};
 use crate::status::signing;
-use crate::store::{OldHistory, Remains, StoreError};
+use crate::store::{LongWork, OldHistory, Remains, StoreError};
+use crate::wallet::{PrivateFileError, directory_of, sync_directory};
 use clap::Args;
 use serde_json::json;
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
+use timecoin_protocol::keys::{SecretKey, Signature};
 use timecoin_protocol::validator::Height;
 
 /// Arguments of `relaunch export`.
@@ -56,15 +62,12 @@ impl ExportArgs {
         let export = Export::collect(&genesis, &chain, history.iter().flat_map(OldHistory::records))?;
         let tip = export.tip();
         let signer = key.filter(|_| doubt.is_none());
-        let bytes = export.to_bytes(signer);
-        drop(export);
-        let export = Export::from_bytes(&bytes).map_err(|defect| refused(RelaunchError::OwnFiles(defect)))?;
         let name = key.map_or_else(|| format!("follower-{}", tip.height), |key| short(&key.public()));
         let path = self.output.clone().unwrap_or_else(|| format!("{name}.export").into());
-        check_vacant(&path, &bytes)?;
-        // The signature promises that no vote follows, so the history ends before the file exists.
+        let draft = Draft::write(&export, &chain, signer, &path)?;
+        // The signature promises that no vote follows, so the history ends before any file has it.
         history.as_mut().map(OldHistory::retire).transpose()?;
-        publish(&path, &bytes)?;
+        draft.publish(&path).map_err(unwritable(&path))?;
 
         if let Some(archive) = archive {
             let (name, archive) = (&genesis.name, archive.display());
@@ -74,8 +77,8 @@ impl ExportArgs {
             output.note(&format!("this export stands for no weight, since it may lack votes: {}", signing::why(doubt)));
         }
         let value = json!({
-            "export": path, "height": tip.height, "block": tip.hash, "outputs": export.outputs.len(),
-            "payments": export.bodies.len(), "validator_key": export.validator, "retired": key.is_some(),
+            "export": path, "height": tip.height, "block": tip.hash, "outputs": chain.state.utxo_count,
+            "payments": export.bodies.len(), "validator_key": signer.map(SecretKey::public), "retired": key.is_some(),
         });
         output.result(&value, || {
             let retired = if key.is_some() { "This validator signs nothing more on the old network.\n" } else { "" };
@@ -89,6 +92,80 @@ impl ExportArgs {
         });
         Ok(Exit::Ok)
     }
+}
+
+/// A checked export in a temporary file, which lacks only its signature.
+struct Draft {
+    file: NamedTempFile,
+    signature: Signature,
+}
+
+impl Draft {
+    /// Writes the export beside `path`, and reads it back. Refuses to replace a file with other content.
+    fn write(export: &Export, chain: &Remains, key: Option<&SecretKey>, path: &Path) -> Result<Self, Failure> {
+        let work = LongWork::counted("writing and checking the export", chain.state.utxo_count.saturating_mul(2));
+        let target = link_target(path);
+        let dir = directory_of(&target);
+        let created = std::fs::create_dir_all(dir).and_then(|()| NamedTempFile::with_suffix_in(".export.part", dir));
+        let mut file = created.map_err(unwritable(path))?;
+        let written = export.write(chain.outputs()?.inspect(|_| work.advance(1)), key, file.as_file_mut(), path);
+        let signature = written.map_err(|error| match error {
+            StoreError::Io { source, .. } => unwritable(path)(source),
+            error => error.into(),
+        })?;
+        let draft = Self { file, signature };
+        let count = |_| {
+            work.advance(1);
+            Ok(())
+        };
+        Export::read(draft.content().map_err(failed("read", path))?, path, count)?
+            .map_err(|defect| refused(RelaunchError::OwnFiles(defect)))?;
+        if path.exists() && !draft.equals(path).map_err(failed("read", path))? {
+            return Err(Misuse::OtherContent(path.to_owned()).into());
+        }
+        Ok(draft)
+    }
+
+    /// Returns the bytes of the finished file.
+    fn content(&self) -> io::Result<impl Read> {
+        self.file.as_file().rewind()?;
+        Ok(self.file.as_file().chain(self.signature.0.as_slice()))
+    }
+
+    fn equals(&self, path: &Path) -> io::Result<bool> {
+        let (mut own, mut other) = (self.content()?, File::open(path)?);
+        loop {
+            let chunk = next_chunk(&mut own)?;
+            if chunk != next_chunk(&mut other)? {
+                return Ok(false);
+            }
+            if chunk.is_empty() {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Adds the signature, and gives the file its name.
+    fn publish(self, path: &Path) -> io::Result<()> {
+        let target = link_target(path);
+        let mut file = self.file.as_file();
+        file.seek(io::SeekFrom::End(0))?;
+        file.write_all(&self.signature.0)?;
+        file.sync_all()?;
+        self.file.persist(&target)?;
+        sync_directory(directory_of(&target))?;
+        make_public(path)
+    }
+}
+
+fn next_chunk(file: impl Read) -> io::Result<Vec<u8>> {
+    let mut chunk = Vec::new();
+    file.take(1 << 20).read_to_end(&mut chunk).map(|_| chunk)
+}
+
+/// Blames the place of the export, since the advice for a storage error would be about the node's data.
+fn unwritable(path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    |source| PrivateFileError::Io { action: "write", path: path.to_owned(), source }.into()
 }
 
 /// Refuses a history whose last votes are about blocks that the node lacks.

@@ -67,10 +67,15 @@ impl Source {
         let in_segments = self.segments.last(|read| read.is_ok())?;
         let in_table = self.table.last(BLOCKS.name()).or_else(|error| in_segments.map(|_| None).ok_or(error))?;
         let last = in_segments.max(in_table.map(Height)).unwrap_or_default();
+        let of_table = self.table.meta(META_BATCH).map(|value| value.and_then(batch_in));
         let batch = match in_segments {
-            Some(height) if height == last => self.segments.read(last)?.and_then(|stored| stored.batch),
-            _ => self.table.meta(META_BATCH)?.and_then(batch_in),
+            // A stop without a checkpoint leaves its tip in the table (D-10).
+            Some(height) if height == last => {
+                self.segments.read(last)?.and_then(|stored| stored.batch).max(of_table.unwrap_or_default())
+            }
+            _ => of_table?,
         };
+        let last = last.max(Height(batch.unwrap_or_default().0.saturating_sub(1)));
         Ok(Written { last, batch })
     }
 

@@ -1,0 +1,48 @@
+//! A finished download of a snapshot, which the next start adopts (`SPEC.md` D-21, D-28).
+
+use super::support::solo::Stopped;
+use std::path::Path;
+use timecoin_node::store::{Maintenance, Store, export_snapshot};
+use timecoin_protocol::validator::Height;
+
+/// Puts a snapshot of `source` where a download ends, after `change` has seen its bytes.
+fn download(source: &Stopped, data: &Path, change: impl FnOnce(&mut [u8])) {
+    let file = data.join("next/download");
+    std::fs::create_dir(data.join("next")).unwrap();
+    export_snapshot(&source.data, &source.solo.genesis, &file).unwrap();
+    let mut bytes = std::fs::read(&file).unwrap();
+    change(&mut bytes);
+    std::fs::write(file, bytes).unwrap();
+}
+
+#[test]
+fn a_start_adopts_the_download_of_a_new_or_a_returning_node_d_21() {
+    let (source, returning, new) = (Stopped::at(22), Stopped::at(7), tempfile::tempdir().unwrap());
+    let genesis = &source.solo.genesis;
+    drop(Store::open(new.path(), genesis).unwrap());
+    for (data, had_blocks) in [(new.path(), false), (&returning.data, true)] {
+        download(&source, data, |_| {});
+        let opened = Store::open(data, genesis).unwrap();
+        assert_eq!(opened.state, source.state);
+        assert_eq!(opened.reader.transaction(&returning.paid[0]).unwrap().is_some(), had_blocks);
+        drop(opened);
+        let faults = Maintenance::of(data, None).unwrap().verify(genesis, true, &|_| {}).faults;
+        assert!(faults.is_empty() && !data.join("next").exists(), "{faults:?}");
+    }
+}
+
+#[test]
+fn a_damaged_or_outdated_download_is_dropped_and_changes_nothing_d_21() {
+    let (source, node) = (Stopped::at(22), Stopped::at(7));
+    let assert_unchanged = || {
+        let opened = node.open().unwrap();
+        assert_eq!((&opened.state, opened.past.doubt, opened.reader.first_block()), (&node.state, None, Height(1)));
+        assert!(!node.data.join("next").exists());
+    };
+    for tenth in 0..10 {
+        download(&source, &node.data, |bytes| bytes[bytes.len() * tenth / 10] ^= 1);
+        assert_unchanged();
+    }
+    download(&Stopped::at(3), &node.data, |_| {});
+    assert_unchanged();
+}
