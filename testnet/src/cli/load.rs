@@ -19,12 +19,15 @@ use timecoin_node::signals::StopSignals;
 
 /// Maximum number of accounts in a run.
 const ACCOUNTS_MAX: i64 = 100_000;
+/// Maximum size of a grown ledger, which the funded accounts can pay for.
+const OUTPUTS_MAX: i64 = 200_000_000;
 
 /// Arguments of `load`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:\n  \
     testnet load --rate 200 --seconds 10 --double-spends 0.02 --chains 0.2\n  \
     testnet load --endpoints devnet/endpoints.json --rate 50 --seconds 30 --json report.json\n  \
+    testnet load --nodes 1 --outputs 1000000 --rate 1500\n  \
     testnet load --find-max --seconds 10 --p99-ms 1000\n\n\
     The rate counts transactions, both halves of a double spend. Payments arrive at random (Poisson), whether or\n\
     not earlier ones are answered; finality counts from the planned moment of sending. Without --endpoints, a\n\
@@ -54,6 +57,10 @@ pub struct LoadArgs {
     /// accounts then pay. Nothing else may pay those, such as a simultaneous run with the same seed.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=64), conflicts_with = "find_max")]
     readers: u8,
+    /// First grow the ledger to at least this many unspent outputs. Each payment then spends an old coin of
+    /// another owner, and pays a new address. Ten million take about 8 GB on each node.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=OUTPUTS_MAX), conflicts_with_all = ["accounts", "readers"])]
+    outputs: Option<u32>,
     /// Seed for timing, nodes and keys; random by default.
     #[arg(long)]
     seed: Option<u64>,
@@ -174,7 +181,9 @@ impl LoadArgs {
     }
 
     async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Measured, Failure> {
-        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle), self.readers.into())).await
+        let outputs = self.outputs.map(|outputs| outputs as usize);
+        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle), self.readers.into(), outputs))
+            .await
     }
 
     fn shape(&self, rate: f64, endpoints: &Endpoints) -> Shape {

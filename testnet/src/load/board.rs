@@ -219,8 +219,12 @@ pub(crate) mod tests {
             payee: 0,
             pair: pair_of(index),
         };
-        let plan =
-            Plan { payments: at.iter().enumerate().map(payment).collect(), coins: at.len(), pairs: pairs.to_vec() };
+        let plan = Plan {
+            payments: at.iter().enumerate().map(payment).collect(),
+            coins: at.len(),
+            pairs: pairs.to_vec(),
+            ..Plan::default()
+        };
         let signed: Vec<Signed> = (0..at.len())
             .map(|index| Signed { txid: txid(index), params: Params::from_text("[]".into()).unwrap() })
             .collect();

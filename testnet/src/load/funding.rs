@@ -80,12 +80,23 @@ pub async fn fund(
     fee_rate: u64,
 ) -> Result<Vec<Input>, Failure> {
     let owners: Vec<Owner> = keys.iter().map(|key| Owner::from(&key.public())).collect();
+    fund_owners(clients, endpoints, &owners, count, fee_rate).await
+}
+
+/// Like [`fund`], for addresses.
+pub(super) async fn fund_owners(
+    clients: &[Arc<NodeClient>],
+    endpoints: &Endpoints,
+    owners: &[Owner],
+    count: usize,
+    fee_rate: u64,
+) -> Result<Vec<Input>, Failure> {
     let purses = purses(clients, endpoints).await?;
     let shares = shares(count, purses.len())?;
     let work = purses.iter().zip(&shares).filter(|(_, share)| !share.is_empty());
     let genesis = &endpoints.genesis_hash;
     let made: Vec<Vec<(Batch, Txid)>> = futures::stream::iter(work)
-        .map(|(purse, share)| spread(purse, share, &owners, (genesis, fee_rate)))
+        .map(|(purse, share)| spread(purse, share, owners, (genesis, fee_rate)))
         .buffer_unordered(AT_ONCE)
         .try_collect()
         .await?;

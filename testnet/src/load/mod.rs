@@ -1,6 +1,6 @@
 //! Payment load against real nodes, with checks afterwards.
 //!
-//! The stages are `plan` (drawn from a seed) → `funding` (one coin per payment) → `sign` → `send`
+//! The stages are `plan` (drawn from a seed) → `funding` (one coin per payment, on request in a large `ledger`) → `sign` → `send`
 //! (an open loop) → `gather` → `check` → `stats` and `report`. During sending, `watch` records
 //! notifications on the `board`, `sample` measures pools and processes, `work` reads metrics, and `bank`
 //! checks answers about money. [`Run`] ties the stages together, and [`find_max`] repeats runs at different rates.
@@ -11,6 +11,7 @@ pub(crate) mod check;
 mod find_max;
 pub(crate) mod funding;
 pub(crate) mod gather;
+mod ledger;
 pub(crate) mod plan;
 mod report;
 mod run;

@@ -67,6 +67,8 @@ pub struct Plan {
     pub coins: usize,
     /// Indices of both halves of each double spend.
     pub pairs: Vec<[usize; 2]>,
+    /// Whether each payment goes to a new address instead of its payee.
+    pub pays_strangers: bool,
 }
 
 /// The newest payment at a node that a chain can extend.

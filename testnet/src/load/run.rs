@@ -5,7 +5,8 @@ use super::board::Board;
 use super::check::{judge, unexplained};
 use super::funding;
 use super::gather::gather;
-use super::plan::{Plan, Shape};
+use super::ledger::{self, OldCoins};
+use super::plan::{PAYMENTS_MAX, Plan, Shape};
 use super::report::{Measured, Report, Surroundings};
 use super::sample::{Sampler, Samples};
 use super::send::Sender;
@@ -19,6 +20,7 @@ use futures::future::{OptionFuture, try_join_all};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::Input;
 use tokio::task::JoinSet;
 
@@ -72,15 +74,19 @@ pub async fn run(
 }
 
 /// Like [`run`], and counts the work of the nodes from the first payment until all are settled. Meanwhile
-/// `readers` clients check the answers about money.
+/// `readers` clients check the answers about money. With `outputs`, the payments spend old coins of a ledger that large.
 pub(crate) async fn measure(
     connections: &Connections,
     endpoints: &Endpoints,
     shape: &Shape,
     settle: Duration,
     readers: usize,
+    outputs: Option<usize>,
 ) -> Result<Measured, Failure> {
-    let mut run = Run::prepare(connections, endpoints, shape, 1).await?;
+    let mut run = match outputs {
+        Some(outputs) => Run::on_large_ledger(connections, endpoints, shape, outputs).await?,
+        None => Run::prepare(connections, endpoints, shape, 1).await?,
+    };
     let readers = if readers > 0 { Some(run.start_readers(readers).await?) } else { None };
     let before = Scrape::of(endpoints).await;
     run.send().await;
@@ -122,7 +128,32 @@ impl<'a> Run<'a> {
         let keys = account_keys(shape.seed, shape.accounts);
         let fee_rate = funding::fee_rate(&connections.calls).await?.saturating_mul(fees);
         let coins = funding::fund(&connections.calls, endpoints, &keys, plan.coins, fee_rate).await?;
-        let signed = sign(&plan, &coins, &keys, &endpoints.genesis_hash, fee_rate)?;
+        Self::with_coins(connections, endpoints, shape, plan, &keys, coins, fee_rate).await
+    }
+
+    /// Prepares payments as wallets make them: each spends an old coin of another owner, and pays a new address.
+    async fn on_large_ledger(
+        connections: &'a Connections,
+        endpoints: &'a Endpoints,
+        shape: &'a Shape,
+        outputs: usize,
+    ) -> Result<Self, Failure> {
+        let plan = Plan { pays_strangers: true, ..Plan::new(&Shape { accounts: PAYMENTS_MAX, ..shape.clone() }) };
+        let OldCoins { keys, coins, fee_rate } =
+            ledger::grow(&connections.calls, endpoints, outputs, plan.coins, shape.seed).await?;
+        Self::with_coins(connections, endpoints, shape, plan, &keys, coins, fee_rate).await
+    }
+
+    async fn with_coins(
+        connections: &'a Connections,
+        endpoints: &'a Endpoints,
+        shape: &'a Shape,
+        plan: Plan,
+        keys: &[SecretKey],
+        coins: Vec<Input>,
+        fee_rate: u64,
+    ) -> Result<Self, Failure> {
+        let signed = sign(&plan, &coins, keys, &endpoints.genesis_hash, fee_rate)?;
         let board = Arc::new(Board::new(plan, &signed, connections.calls.len()));
         let first_height = height(&connections.calls).await? + 1;
         let mut news = JoinSet::new();

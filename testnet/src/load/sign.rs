@@ -91,6 +91,7 @@ fn bodies(plan: &Plan, coins: &[Input], keys: &[SecretKey], fee_rate: u64) -> Re
     let missing = || Failure::Funds { found: coins.len(), needed: plan.coins };
     let owner = |account: usize| owners.get(account).copied().ok_or_else(missing);
     let mut bodies: Vec<TransactionBody> = Vec::with_capacity(plan.payments.len());
+    let mut strangers = ChaCha12Rng::from_seed(coins.first().map_or([0; 32], |coin| coin.outpoint.txid.0));
     for payment in &plan.payments {
         let coin = match payment.source {
             Source::Coin(number) => *coins.get(number).ok_or_else(missing)?,
@@ -98,12 +99,16 @@ fn bodies(plan: &Plan, coins: &[Input], keys: &[SecretKey], fee_rate: u64) -> Re
         };
         let change = coin.amount.units().checked_sub(paid.saturating_add(fee)).ok_or_else(missing)?;
         let output = |units, owner| Output { amount: Amount(units), lock: Lock::Address(owner) };
+        let (payee, memo) = if plan.pays_strangers {
+            (Owner(strangers.random()), Vec::new())
+        } else {
+            // The memo keeps the halves of a double spend distinct even if they pay the same account.
+            (owner(payment.payee)?, (bodies.len() as u64).to_le_bytes().to_vec())
+        };
         bodies.push(TransactionBody {
             inputs: vec![coin],
-            outputs: vec![output(paid, owner(payment.payee)?), output(change, owner(payment.payer)?)],
-            // The memo keeps the halves of a double spend distinct even if they pay the same
-            // account.
-            memo: (bodies.len() as u64).to_le_bytes().to_vec(),
+            outputs: vec![output(paid, payee), output(change, owner(payment.payer)?)],
+            memo,
             signers: keys.get(payment.payer).map(SecretKey::public).into_iter().collect(),
         });
     }
