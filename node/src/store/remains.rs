@@ -114,16 +114,21 @@ fn open(dir: &Path, file: StoreFile, genesis: &Genesis) -> Result<DatabaseFile, 
     }
 }
 
-/// Returns the path from genesis to the ledger's tip, and the stored closing headers of recent
+/// Returns the path from genesis to the checkpoint, the tip, and the stored closing headers of recent
 /// epochs, each of which leads from one validator set to the next (T-5).
 fn headers_to(
     ledger: &Overlay,
     genesis: &Genesis,
     block: impl Fn(Height) -> Result<Option<Arc<CommittedBlock>>, StoreError>,
 ) -> Result<BTreeMap<Height, SignedHeader>, StoreError> {
-    let mut found = headers::path_to(ledger.tip(), &TrustedSet::of_genesis(genesis), None, ledger, &block)?;
-    let present = ledger.state().epoch.0;
-    for epoch in present.saturating_sub(LINKED_EPOCHS)..=present {
+    let checkpoint = ledger.base().state();
+    let mut found = headers::path_to(checkpoint.height, &TrustedSet::of_genesis(genesis), None, ledger, &block)?;
+    if ledger.tip() > checkpoint.height
+        && let Some(tip) = block(ledger.tip())?
+    {
+        found.push(headers::signed_header(ledger, &tip)?);
+    }
+    for epoch in checkpoint.epoch.0.saturating_sub(LINKED_EPOCHS)..=ledger.state().epoch.0 {
         let Some(stored) = StoreFile::Ledger.read(|| ledger.epoch(Epoch(epoch)))? else { continue };
         if let Some(closing) = block(Height(stored.first.0.saturating_sub(1)))? {
             found.push(headers::signed_header(ledger, &closing)?);

@@ -26,7 +26,7 @@ use super::ledger::tables::META_SPARSE;
 use super::ledger::{LedgerStore, checkpoint};
 use super::maintenance::check_ledger;
 use super::reader::ChainReader;
-use super::snapshots::adoption;
+use super::snapshots::{adoption, load};
 use super::{StoreError, StoreFile, rescued};
 use crate::bounds::LAYERS_MAX;
 use fit::Fit;
@@ -265,6 +265,7 @@ impl Files {
             tracing::info!("the last run stopped at a damaged ledger; checking all of it");
             database.check()?;
         }
+        load::discard_staged(&database)?;
         shrink_if_sparse(&mut database)?;
 
         let base = Base::of(&database)?;
@@ -367,8 +368,13 @@ fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(
     let folder = dir.join(FOLDER);
     let last = checkpoint.max(files.recorded_tip()?);
     let is_lost = files.is_migrated() && last.0 > 0 && !files.has_place(last);
-    let is_accepted = || damage::load(dir).ranges().any(|range| *range.end() >= checkpoint);
-    if is_lost && folder.exists() && segment_files(dir)?.is_empty() && !is_accepted() {
+    if !is_lost || !folder.exists() || !segment_files(dir)?.is_empty() {
+        return Ok(());
+    }
+    // Above the checkpoint, a repair lists only the first lost block.
+    let has_checkpoint = checkpoint.0 == 0 || files.has_place(checkpoint);
+    let listed = if has_checkpoint { files.written(checkpoint)?.last.next() } else { checkpoint };
+    if damage::load(dir).range_with(listed).is_none() {
         let cause =
             "it has none; is its disk mounted? If they are lost, run `timed db repair`, and the node fetches them";
         return Err(failed("find the blocks in", &folder)(std::io::Error::other(cause)));

@@ -6,7 +6,7 @@
 //! - A node with blocks keeps their indexes, so the start replaces the outputs in its own ledger.
 
 use super::file::{Output, SnapshotError, SnapshotFile, Summary};
-use super::load::replace_outputs;
+use super::load::{adopt_staged, stage};
 use super::retained::{SUFFIX_UNFINISHED, files_in};
 use super::trust::{Trust, check_own};
 use crate::platform::link_target;
@@ -21,7 +21,7 @@ use crate::store::ledger::tables::{META_BEGIN, META_EARLIER, META_PATH};
 use crate::store::rename::rename_durably;
 use crate::store::{LongWork, StoreError, StoreFile};
 use crate::wallet::{directory_of, sync_directory};
-use redb::WriteTransaction;
+use redb::{Database, WriteTransaction};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use timecoin_protocol::block::{Commit, CommittedBlock};
@@ -89,8 +89,8 @@ fn prepare_file(
     stopped: &AtomicBool,
 ) -> Result<Summary, SnapshotError> {
     let state = snapshot.state(genesis.hash(), stopped)?;
-    prepare_with(dir, genesis, &snapshot.handover()?, move |transaction| {
-        replace_outputs(transaction, &mut snapshot.pieces(), state.utxo_count, dir, stopped)?;
+    prepare_with(dir, genesis, &snapshot.handover()?, move |ledger| {
+        stage(ledger, &mut snapshot.pieces(), state.utxo_count, dir, stopped)?;
         Ok(state)
     })
 }
@@ -102,20 +102,20 @@ pub(in crate::store) fn prepare(
     handover: &Handover,
     parts: &mut dyn Iterator<Item = Result<CheckedPart, SnapshotError>>,
 ) -> Result<Summary, SnapshotError> {
-    prepare_with(dir, genesis, handover, |transaction| {
+    prepare_with(dir, genesis, handover, |ledger| {
         let mut set = PartialUtxoSet::default();
         let mut pieces = parts.map(|part| part.inspect(|part| set.add(part)).map(|part| part.outputs().to_vec()));
-        replace_outputs(transaction, &mut pieces, 0, dir, &AtomicBool::new(false))?;
+        stage(ledger, &mut pieces, 0, dir, &AtomicBool::new(false))?;
         Ok(handover.state_with(set, &genesis.hash())?)
     })
 }
 
-/// Builds the databases in `next/`. `fill` writes the checked outputs, and returns the state that has them.
+/// Builds the databases in `next/`. `fill` stages the checked outputs, and returns the state that has them.
 fn prepare_with(
     dir: &Path,
     genesis: &Genesis,
     handover: &Handover,
-    fill: impl FnOnce(&WriteTransaction) -> Result<ChainState, SnapshotError>,
+    fill: impl FnOnce(&Database) -> Result<ChainState, SnapshotError>,
 ) -> Result<Summary, SnapshotError> {
     let (unfinished, finished) = (dir.join(UNFINISHED), dir.join(FINISHED));
     let making = SnapshotError::of_file("make", &unfinished);
@@ -144,7 +144,6 @@ pub fn remove_unfinished(dir: &Path) -> Result<(), StoreError> {
 /// Removes partial snapshots from a locked directory.
 pub(in crate::store) fn remove_parts(dir: &Path) -> Result<(), StoreError> {
     remove(&dir.join(UNFINISHED))?;
-    remove(&dir.join(FINISHED).join(DOWNLOAD))?;
     files_in(dir)
         .filter(|path| path.extension().is_some_and(|suffix| suffix == SUFFIX_UNFINISHED))
         .try_for_each(|path| remove(&path))
@@ -157,8 +156,7 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
     let next = dir.join(FINISHED);
     let (new_ledger, new_blocks) = (next.join(StoreFile::Ledger.name()), next.join(StoreFile::Blocks.name()));
     if next.join(DOWNLOAD).exists() {
-        // A download that fails, as on a full disk, must not fail every later start too.
-        load_download(dir, genesis).or_else(|error| remove(&next).and(give_up(error)))?;
+        load_download(dir, genesis).or_else(give_up)?;
     }
     if !new_ledger.exists() {
         return remove(&next);
@@ -186,7 +184,8 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
     remove(&next)
 }
 
-/// Lets a start go on without its snapshot, unless storage has failed.
+/// Lets a start go on without its snapshot, unless storage has failed. The snapshot must then stay, since its block
+/// may be in place already.
 fn give_up(error: SnapshotError) -> Result<(), StoreError> {
     match error {
         SnapshotError::Store(error) => return Err(error),
@@ -280,24 +279,27 @@ fn join(
     let mut earlier = file.read(|| base.earlier())?;
     earlier.push(EarlierRun { path: file.read(|| base.path())?, last });
     let blocks = base.blocks(files, last)?;
-    let (ledger, _) = bring_up(own, base, &blocks, &genesis.params)?;
-    let transaction = file.tried(|| durable_write(&ledger.database))?;
-    replace_outputs(&transaction, pieces, state.utxo_count, dir, &AtomicBool::new(false))?;
+    // Its reader would keep each batch from using the pages that the one before has freed.
+    drop(bring_up(own, base, &blocks, &genesis.params)?);
+    let ledger = DatabaseFile::open(file, &dir.join(file.name()))?;
+    stage(&ledger, pieces, state.utxo_count, dir, &AtomicBool::new(false))?;
     blocks.files().write(&[block])?;
     Ok(file.tried(|| {
+        let transaction = durable_write(&ledger)?;
         transaction.open_table(META)?.insert(META_EARLIER, encode(&earlier).as_slice())?;
         commit_at(transaction, state, &block.commit, path)
     })?)
 }
 
-/// Commits a ledger with the block of a snapshot as its checkpoint. `path` leads to that block.
+/// Commits a ledger with the staged outputs, and their block as its checkpoint. `path` leads to that block.
 fn commit_at(
     transaction: WriteTransaction,
     state: &ChainState,
     commit: &Commit,
     path: &[SignedHeader],
 ) -> Result<(), redb::Error> {
-    let _work = LongWork::begin("syncing the ledger of the snapshot");
+    let _work = LongWork::begin("replacing the old outputs");
+    adopt_staged(&transaction)?;
     checkpoint::write_first(&transaction, state)?;
     checkpoint::write_commit(&transaction, commit, state)?;
     transaction.open_table(META)?.insert(META_PATH, encode(&path).as_slice())?;
@@ -310,15 +312,15 @@ fn make(
     dir: &Path,
     genesis: &Genesis,
     handover: &Handover,
-    fill: impl FnOnce(&WriteTransaction) -> Result<ChainState, SnapshotError>,
+    fill: impl FnOnce(&Database) -> Result<ChainState, SnapshotError>,
 ) -> Result<Summary, SnapshotError> {
     let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
     // Without a folder, so that adopting the block is one rename.
     BlockFiles::new(create(StoreFile::Blocks)?, None, genesis.hash())?.write(&[&handover.block])?;
     let ledger = create(StoreFile::Ledger)?;
-    let transaction = StoreFile::Ledger.tried(|| durable_write(&ledger))?;
-    let state = fill(&transaction)?;
+    let state = fill(&ledger)?;
     StoreFile::Ledger.tried(|| {
+        let transaction = durable_write(&ledger)?;
         write_network(&transaction, StoreFile::Ledger, genesis.hash())?;
         commit_at(transaction, &state, &handover.block.commit, &handover.path_onwards())
     })?;

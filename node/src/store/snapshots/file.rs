@@ -110,7 +110,11 @@ pub(super) fn check_running(stopped: &AtomicBool) -> Result<(), SnapshotError> {
 
 /// Fails if writing `bytes` to the disk of `path` would stop the node (D-23).
 pub(super) fn check_room(path: &Path, bytes: u64) -> Result<(), SnapshotError> {
-    let needed = bytes.saturating_add(DISK_FREE_BYTES_MIN);
+    check_free(path, bytes.saturating_add(DISK_FREE_BYTES_MIN))
+}
+
+/// Fails unless the disk of `path` has `needed` free bytes.
+pub(super) fn check_free(path: &Path, needed: u64) -> Result<(), SnapshotError> {
     let Some(free) = free_bytes(path).filter(|free| *free < needed) else { return Ok(()) };
     let text =
         format!("no storage space: {} MB are free, and {} MB are needed", free / 1_000_000, needed.div_ceil(1_000_000));

@@ -7,7 +7,7 @@
 pub(super) mod adoption;
 pub(super) mod download;
 pub(super) mod file;
-mod load;
+pub(super) mod load;
 mod part;
 pub(super) mod retained;
 pub(super) mod trust;

@@ -1,10 +1,10 @@
 //! Snapshots kept for joining nodes (`SPEC.md` D-21), and snapshots exported by the operator.
 
-use super::file::{SnapshotError, SnapshotFile, Summary, check_room, write_snapshot};
+use super::file::{SnapshotError, SnapshotFile, Summary, check_free, check_room, write_snapshot};
 use super::trust::check_own;
-use crate::bounds::SNAPSHOTS_KEPT;
+use crate::bounds::{HISTORY_FREE_BYTES_MIN, SNAPSHOTS_KEPT};
 use crate::mutex::lock;
-use crate::platform::free_bytes;
+use crate::platform::{free_bytes, is_same_disk};
 use crate::store::blocks::BlockFiles;
 use crate::store::database::DatabaseFile;
 use crate::store::database::schema::layout_of;
@@ -16,7 +16,7 @@ use crate::store::ledger::overlay::Overlay;
 use crate::store::ledger::rebuild::replay;
 use crate::store::ledger::undo::Undo;
 use crate::store::rename::rename_durably;
-use crate::store::{ChainReader, LongWork, StoreError, StoreFile, StoredEpoch};
+use crate::store::{ChainReader, LongWork, StoreError, StoreFile, StoredEpoch, disks_of};
 use arc_swap::ArcSwap;
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -137,7 +137,7 @@ impl KeptSnapshots {
     /// [`SnapshotError`], also if the file would bring the node close to stopping (D-23).
     pub fn keep(&self, height: Height) -> Result<(), SnapshotError> {
         // On a tight disk the older one goes first. Otherwise no new one would ever fit.
-        if check_room(&self.folder(), self.bytes_max()).is_err()
+        if self.check_fits(&self.folder()).is_err()
             && let Some(newest) = self.files.load().first().map(|file| file.height())
         {
             self.remove(|file| file.height() < newest);
@@ -222,9 +222,14 @@ impl KeptSnapshots {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the space that a snapshot of the present ledger may take.
-    fn bytes_max(&self) -> u64 {
-        self.chain.ledger().state().utxo_count.saturating_mul(OUTPUT_BYTES)
+    /// Fails if a snapshot of the present ledger in `dir` could stop the node (D-23).
+    fn check_fits(&self, dir: &Path) -> Result<(), SnapshotError> {
+        let bytes = self.chain.ledger().state().utxo_count.saturating_mul(OUTPUT_BYTES);
+        if self.chain.dir().into_iter().flat_map(disks_of).any(|disk| is_same_disk(&disk, dir)) {
+            return check_room(dir, bytes);
+        }
+        // Another disk holds at most the vote history.
+        check_free(dir, bytes.saturating_add(HISTORY_FREE_BYTES_MIN))
     }
 
     fn folder(&self) -> PathBuf {
@@ -253,7 +258,7 @@ impl KeptSnapshots {
         let part = file.with_extension(SUFFIX_UNFINISHED);
         let _ = std::fs::remove_file(&part); // left over from a killed process
         // All validators write at the same block, so on equal disks they would all stop together.
-        check_room(dir, self.bytes_max())?;
+        self.check_fits(dir)?;
         let written = write(&ledger, undo, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
         if written.is_err() {
             let _ = std::fs::remove_file(&part);

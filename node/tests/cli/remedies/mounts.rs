@@ -1,7 +1,7 @@
 //! Read-only mounts and mount points, as containers have them.
 
 use super::site::{LONG, START, Site, time, word_after};
-use timecoin_harness::{Process, can_mount};
+use timecoin_harness::{NetworkDirectory, Node, Process, can_mount};
 use timecoin_testkit::{bond, devnet};
 
 /// Returns a site with the new validator `my-node`, unless this machine cannot mount.
@@ -98,4 +98,20 @@ fn a_small_volume_holds_the_vote_history_but_not_the_data() {
 
     let _node = Process::start(&mut site.shell(&format!("exec {}", start_on("200m"))));
     site.await_votes("my-node");
+}
+
+/// Regression test: a regular snapshot did not look at the free space. A disk of its own needs a smaller reserve.
+#[test]
+fn a_regular_snapshot_is_written_only_where_it_leaves_room_d_23() {
+    if !can_mount() {
+        return;
+    }
+    for (size, line) in [("20m", "no storage space: 20 MB are free"), ("100m", "wrote a snapshot")] {
+        let network = NetworkDirectory::with_blocks(1, 100, 2);
+        let script = format!("mkdir -p data/snapshots; mount -t tmpfs -o size={size} none data/snapshots; exec \"$@\"");
+        let mut timed = network.wrapped(&["unshare", "--mount", "sh", "-ec", &script, "sh"], "node-1");
+        let node = Node::start(timed.args(["--log-level", "timecoin_node::sync=debug"]));
+        network.await_log("node-1", line);
+        node.await_blocks(1);
+    }
 }

@@ -1,5 +1,6 @@
 //! A finished download of a snapshot, which the next start adopts (`SPEC.md` D-21, D-28).
 
+use super::support::edit_database;
 use super::support::solo::Stopped;
 use std::path::Path;
 use timecoin_node::store::{Maintenance, Store, export_snapshot};
@@ -22,6 +23,11 @@ fn a_start_adopts_the_download_of_a_new_or_a_returning_node_d_21() {
     drop(Store::open(new.path(), genesis).unwrap());
     for (data, had_blocks) in [(new.path(), false), (&returning.data, true)] {
         download(&source, data, |_| {});
+        // An interrupted load of another snapshot has left a row.
+        edit_database(&data.join("ledger.redb"), |transaction| {
+            let staged = redb::TableDefinition::<&[u8; 36], &[u8]>::new("next_utxos");
+            transaction.open_table(staged).unwrap().insert(&[1; 36], [2].as_slice()).unwrap();
+        });
         let opened = Store::open(data, genesis).unwrap();
         assert_eq!(opened.state, source.state);
         assert_eq!(opened.reader.transaction(&returning.paid[0]).unwrap().is_some(), had_blocks);
@@ -45,4 +51,17 @@ fn a_damaged_or_outdated_download_is_dropped_and_changes_nothing_d_21() {
     }
     download(&Stopped::at(3), &node.data, |_| {});
     assert_unchanged();
+}
+
+/// Regression test: the download was deleted, although its block could be in place.
+#[test]
+fn a_download_outlasts_a_failure_of_storage_d_30() {
+    let (source, node) = (Stopped::at(22), Stopped::at(7));
+    download(&source, &node.data, |_| {});
+    let intact = std::fs::read(node.ledger()).unwrap();
+    std::fs::write(node.ledger(), [1; 9_000]).unwrap();
+    assert!(node.open().is_err());
+    timecoin_node::store::remove_unfinished(&node.data).unwrap();
+    std::fs::write(node.ledger(), intact).unwrap();
+    assert_eq!(node.open().unwrap().state, source.state);
 }
