@@ -73,6 +73,10 @@ class Node:
             raise OSError(reply)
         return reply["result"]
 
+    def await_block(self) -> None:
+        height = self.call("getblockcount")
+        until("a block", lambda: self.call("getblockcount") > height)
+
     def used(self, file: str, name: str) -> int:
         """Returns a figure of the process from /proc."""
         return int(re.findall(rf"{name}:\s+(\d+)", Path(f"/proc/{self.process.pid}/{file}").read_text())[0])
@@ -127,8 +131,7 @@ class Trial:
             _, status, usage = os.wait4(child.pid, 0)
         if "export again once the node has the next block" in messages:
             with self.running("node-1") as node:
-                height = node.call("getblockcount")
-                until("a block", lambda: node.call("getblockcount") > height)
+                node.await_block()
                 node.process.terminate()
                 node.process.wait()
             self.command(line, state, name)
@@ -140,6 +143,7 @@ class Trial:
 
     def load(self, node: Node, outputs: int, rate: int, seconds: int) -> Any:
         """Runs `testnet load`, and returns its report."""
+        node.await_block()  # wallets distrust a node whose last block is old
         url = node.ready["rpc"]
         self.endpoints["nodes"][0] |= {"rpc": url, "ws": url.replace("http", "ws"), "metrics": node.ready["metrics"]}
         self.endpoints["nodes"][0]["pid"] = node.process.pid
