@@ -23,6 +23,8 @@ use timecoin_protocol::wire::{Request, RequestKind, Response, SnapshotPiece, Sna
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+/// The released target of this module's log lines.
+const LOG_TARGET: &str = "timecoin_node::sync::fetch";
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -119,7 +121,7 @@ impl Download {
             }
             if reported.elapsed() >= REPORT_INTERVAL {
                 reported = Instant::now();
-                tracing::info!(height = %now.height, "{}", progress_text(&now, begin.elapsed(), last_part.0.elapsed()));
+                tracing::info!(target: LOG_TARGET, height = %now.height, "{}", progress_text(&now, begin.elapsed(), last_part.0.elapsed()));
             }
             let mut peers = self.fetcher.peers();
             peers.retain(|peer| !asked.contains(peer));
@@ -172,13 +174,13 @@ impl Download {
                 Ok(_) if is_last => share.finish(part),
                 Ok(copy) => *place = Some(copy),
                 Err(SnapshotError::Forged(error)) => {
-                    tracing::warn!(%peer, %error, "a peer sent an invalid part of the snapshot");
+                    tracing::warn!(target: LOG_TARGET, %peer, %error, "a peer sent an invalid part of the snapshot");
                     let _ = self.fetcher.commands.try_send(Command::Penalize(peer, Offence::InvalidAnswer));
                     return None;
                 }
                 // The part may really be too long for this disk, so the peer is not penalized.
                 Err(error) => {
-                    tracing::warn!(%peer, %error, "cannot store a peer's part of the snapshot");
+                    tracing::warn!(target: LOG_TARGET, %peer, %error, "cannot store a peer's part of the snapshot");
                     return None;
                 }
             }
