@@ -207,7 +207,7 @@ fn relays(view: &View) -> Option<Check> {
     let is_unserved = view.swarm.position.load().is_unserved && view.gap().is_some() && !view.peers.load().is_empty();
     let text = "no peer relays votes to this node, since each is full or hears none itself; the node keeps looking for \
                 others (NETWORK.md)";
-    let has_searched = view.now() >= view.started_at.plus_ms(RELAY_SEARCH_MS);
+    let has_searched = view.uptime_ms() >= RELAY_SEARCH_MS;
     (is_unserved && has_searched).then(|| Check {
         name: "relays",
         outcome: CheckStatus::Degraded,

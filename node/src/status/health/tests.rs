@@ -2,10 +2,13 @@
 
 use super::storage::disk;
 use super::*;
+use crate::network::{PeerInfo, Position};
 use crate::status::validators::tests::{Chain, key};
 use crate::store::Store;
+use crate::view::{Hearing, MasternodeEntry};
 use libp2p::PeerId;
 use std::sync::Arc;
+use tempfile::TempDir;
 use timecoin_protocol::engine::{Gauges, Signing, Time};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
@@ -40,6 +43,13 @@ fn well() -> Facts {
 
 fn report(facts: Facts) -> Report {
     Report(facts.checks().to_vec())
+}
+
+fn view_of(chain: &Chain, own: Option<PublicKey>) -> (View, TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    let reader = Store::open(directory.path(), &chain.genesis).unwrap().reader;
+    let (genesis, calls) = (Arc::new(chain.genesis.clone()), tokio::sync::mpsc::channel(1).0);
+    (View::new(genesis, own, PeerId::random(), chain.state.clone(), reader, Time(0), calls), directory)
 }
 
 #[test]
@@ -185,10 +195,8 @@ fn a_signing_validator_that_blocks_leave_out_is_warned_and_stays_ready_v_8() {
     for (is_synced, signing, is_warned) in
         [(true, Signing::Enabled, true), (false, Signing::Enabled, false), (true, Signing::NoKey, false)]
     {
-        let (mut chain, directory) = (Chain::under(RuleSet::PRESENCE), tempfile::tempdir().unwrap());
-        let reader = Store::open(directory.path(), &chain.genesis).unwrap().reader;
-        let (genesis, calls) = (Arc::new(chain.genesis.clone()), tokio::sync::mpsc::channel(1).0);
-        let view = View::new(genesis, Some(key(1)), PeerId::random(), chain.state.clone(), reader, Time(0), calls);
+        let mut chain = Chain::under(RuleSet::PRESENCE);
+        let (view, _directory) = view_of(&chain, Some(key(1)));
         view.synced.store(is_synced, Ordering::Relaxed);
         view.gauges.store(Arc::new(Gauges { signing, ..Gauges::default() }));
         for _ in 0..chain.genesis.params.epoch_blocks {
@@ -199,6 +207,47 @@ fn a_signing_validator_that_blocks_leave_out_is_warned_and_stays_ready_v_8() {
         assert_eq!(report.lines().contains("[-] weight: this validator loses weight although"), is_warned);
         assert!(!report.summary().contains("weight: "), "{}", report.summary());
     }
+}
+
+/// Regression test: after a rolling restart, it warned of a thin margin until the next block.
+#[test]
+fn a_distant_follower_counts_a_validator_that_has_announced_itself_since_the_last_block() {
+    let mut chain = Chain::under(RuleSet::PRESENCE);
+    chain.genesis.params.block_interval_ms = 30_000;
+    let (view, _directory) = view_of(&chain, None);
+    view.swarm.position.store(Arc::new(Position { is_distant: true, ..Position::default() }));
+    let now_ms = clock::date().millis();
+    // An overdue block may be this validator's doing, so an announcement from before that time excuses nothing.
+    for (block_age_ms, announcement_age_ms, is_online) in
+        [(5_000, 1_000, true), (5_000, 9_000, false), (65_000, 1_000, true), (65_000, 9_000, false)]
+    {
+        chain.state.time_ms = now_ms - block_age_ms;
+        view.state.store(Arc::new(chain.state.clone()));
+        let announced_ms = now_ms - announcement_age_ms;
+        view.masternodes.insert(key(1), MasternodeEntry { peer: PeerId::random(), addresses: vec![], announced_ms });
+        assert_eq!(!Heard::of(&view).missing.contains(&key(1)), is_online, "{block_age_ms}, {announcement_age_ms}");
+    }
+}
+
+/// Regression test: the warning flashed at each start.
+#[test]
+fn peers_are_blamed_for_a_lack_of_relays_only_after_a_search_n_36() {
+    let (mut view, _directory) = view_of(&Chain::under(RuleSet::PRESENCE), None);
+    view.swarm.position.store(Arc::new(Position { is_unserved: true, ..Position::default() }));
+    view.show_hearing(Hearing::Gap(GapCause::Start));
+    let peer = PeerInfo {
+        peer_id: PeerId::random().to_string(),
+        address: String::new(),
+        inbound: false,
+        agent: String::new(),
+        ping_us: None,
+        connected_at: 0,
+        penalty: 0,
+    };
+    view.peers.store(Arc::new(vec![peer]));
+    assert!(relays(&view).is_some());
+    view.started_at = view.now();
+    assert_eq!(relays(&view), None);
 }
 
 #[test]

@@ -1,10 +1,12 @@
-//! A finished download of a snapshot, which the next start adopts (`SPEC.md` D-21, D-28).
+//! The snapshots that a start finds: a finished download, and those for peers (`SPEC.md` D-21, D-28).
 
 use super::support::edit_database;
 use super::support::solo::Stopped;
 use std::path::Path;
-use timecoin_node::store::{Maintenance, Store, export_snapshot};
+use std::sync::Arc;
+use timecoin_node::store::{KeptSnapshots, Maintenance, Store, export_snapshot};
 use timecoin_protocol::validator::Height;
+use timecoin_protocol::wire::SnapshotRequest;
 
 /// Puts a snapshot of `source` where a download ends, after `change` has seen its bytes.
 fn download(source: &Stopped, data: &Path, change: impl FnOnce(&mut [u8])) {
@@ -64,4 +66,16 @@ fn a_download_outlasts_a_failure_of_storage_d_30() {
     timecoin_node::store::remove_unfinished(&node.data).unwrap();
     std::fs::write(node.ledger(), intact).unwrap();
     assert_eq!(node.open().unwrap().state, source.state);
+}
+
+/// Regression test: on a large ledger, it served none for the minutes in which it hashed them all.
+#[test]
+fn a_restarted_node_offers_its_snapshot_before_it_has_checked_the_outputs_d_21() {
+    let node = Stopped::at(22);
+    let restart = || KeptSnapshots::new(node.open().unwrap().reader, Arc::clone(&node.solo.genesis));
+    restart().keep(node.state.height).unwrap();
+    let snapshots = restart();
+    snapshots.stop(); // ends the check before its first piece
+    snapshots.find();
+    assert!(snapshots.answer(SnapshotRequest::Latest).is_some());
 }

@@ -161,6 +161,20 @@ fn relays_that_withhold_votes_are_replaced_n_36() {
     assert_eq!(world.nodes[follower[0]].hops, Some(2));
 }
 
+/// Regression test: with slow blocks, a follower kept relays that had sent nothing yet, and had a gap meanwhile.
+#[test]
+fn a_relay_that_is_no_source_yet_gives_way_to_a_validator_at_once_n_36() {
+    let mut world = World::new(11, PEERS_WANTED + 1, PUBLIC);
+    let quiet = arrive(&mut world, 2, Kind { withholds: true, ..PUBLIC }, &[0]);
+    (0..world.validators).for_each(|node| world.nodes[node].kind.is_public = false);
+    let follower = world.add(AT_HOME, &quiet);
+    world.run(3);
+    assert!(quiet.iter().all(|node| world.nodes[follower].manager.relays.contains(&world.id(*node))));
+    world.call(follower, 0);
+    world.run(3);
+    assert_eq!(world.nodes[follower].hops, Some(1));
+}
+
 #[test]
 #[ignore = "in the full tier"]
 fn a_follower_that_bonds_is_admitted_by_all_full_validators_n_19() {

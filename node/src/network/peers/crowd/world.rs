@@ -11,6 +11,7 @@ use libp2p::core::transport::PortUse;
 use libp2p::core::{ConnectedPoint, Endpoint};
 use libp2p::identity::{Keypair, PublicKey};
 use libp2p::kad::{K_VALUE, KBucketKey};
+use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, identify};
 use rand::rngs::StdRng;
@@ -168,6 +169,11 @@ impl World {
             let links = self.nodes[*node].links.clone();
             links.into_keys().filter(|peer| !island.contains(peer)).for_each(|peer| self.disconnect(*node, peer));
         }
+    }
+
+    /// Connects two nodes at once, whatever their managers have planned.
+    pub fn call(&mut self, from: usize, to: usize) {
+        self.connect(from, to, DialOpts::from(self.id(to)).connection_id());
     }
 
     /// Makes the first follower a validator, and tells all nodes.
