@@ -91,7 +91,10 @@ pub(crate) fn losing_ground(Trend { period, fetched, grown, waits_for_peers, .. 
 
 /// Returns the reason and the remedies if peers are ahead, and this node gets neither blocks nor a snapshot.
 pub(crate) fn missing_source(view: &View) -> Option<String> {
-    let SyncProgress { is_archive, lacks_source, is_starved, hold, .. } = &view.catch_up;
+    let SyncProgress { is_archive, lacks_source, is_starved, lacks_room, hold, .. } = &view.catch_up;
+    if lacks_room.load(Ordering::Relaxed) {
+        return Some("its disk has no room for the snapshot that it needs; free some space".to_owned());
+    }
     if view.peers.load().is_empty() || view.fetching.load().is_some() || hold.load().is_some() {
         return None;
     }

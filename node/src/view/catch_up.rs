@@ -21,6 +21,8 @@ pub(crate) struct SyncProgress {
     pub(crate) lacks_source: AtomicBool,
     /// Whether peers have long claimed later blocks, and none has arrived.
     pub(crate) is_starved: AtomicBool,
+    /// Whether the disk is too full for the snapshot that this node needs.
+    pub(crate) lacks_room: AtomicBool,
     /// The reason for holding at a block or snapshot with unknown rules, if this node does (N-24).
     pub(crate) hold: ArcSwapOption<String>,
     /// Tells the snapshot writer that a peer has asked for a snapshot in vain.

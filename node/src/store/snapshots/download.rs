@@ -91,6 +91,13 @@ impl DownloadFiles {
         Ok(())
     }
 
+    /// Fails unless the ledger's disk has room to load the checked parts.
+    pub(crate) fn check_loadable(&self) -> Result<(), SnapshotError> {
+        let parts = (0..=u8::MAX).filter_map(|part| self.path_of(part).metadata().ok());
+        let bytes: u64 = parts.map(|part| part.len()).sum();
+        check_room(&self.dir.join(StoreFile::Ledger.name()), bytes.saturating_mul(SPACE_PER_BYTE))
+    }
+
     /// Joins all parts into the file that the next start adopts, and returns the number of outputs.
     pub(crate) fn finish(&self, stopped: &AtomicBool) -> Result<u64, SnapshotError> {
         let checked = lock(&self.checked).take().unwrap_or_default();
@@ -110,9 +117,8 @@ impl DownloadFiles {
             file.write_all(&END_OF_PART).map_err(&writing)?;
             work.advance(1);
         }
-        let bytes = file.sync_all().and_then(|()| file.metadata()).map_err(&writing)?.len();
+        file.sync_all().map_err(&writing)?;
         drop(file);
-        check_room(&self.dir.join(StoreFile::Ledger.name()), bytes.saturating_mul(SPACE_PER_BYTE))?;
         remove(&self.dir.join(FINISHED))?;
         rename_durably(&self.dir.join(UNFINISHED), &self.dir.join(FINISHED)).map_err(&writing)?;
         Ok(checked.values().sum())

@@ -9,6 +9,7 @@ use crate::sync::pipeline::{Pipeline, Reply};
 use crate::view::Fetching;
 use libp2p::PeerId;
 use std::collections::HashSet;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -27,6 +28,8 @@ use tokio::time::{Instant, sleep};
 const LOG_TARGET: &str = "timecoin_node::sync::fetch";
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval between the warnings of a finished download that waits for free space.
+const ROOM_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A snapshot download in progress.
 #[derive(Debug)]
@@ -89,8 +92,44 @@ impl Download {
         }
     }
 
-    /// Fetches all parts, from all peers that have them.
+    /// Returns once all parts are on the disk, and there is room to load them.
     pub async fn run(self: Arc<Self>) -> Result<(), SnapshotError> {
+        self.fetch_parts().await?;
+        // Giving up would only fetch the same parts again.
+        let mut warn_at = Instant::now();
+        loop {
+            let files = Arc::clone(&self.files);
+            let Err(error) = self.store(move || files.check_loadable()).await else { return Ok(()) };
+            self.check_needed()?;
+            if Instant::now() >= warn_at {
+                warn_at = Instant::now() + ROOM_WARNING_INTERVAL;
+                tracing::warn!(target: LOG_TARGET, %error, "the snapshot is fetched, and is loaded once you free some space");
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Runs `work` on the download's files, and notes whether the disk was too full for it. The health check would
+    /// otherwise blame the peers.
+    async fn store<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
+    ) -> Result<T, SnapshotError> {
+        let result = self.fetcher.on_disk(move |_, _| work()).await;
+        let is_full =
+            matches!(&result, Err(SnapshotError::File { source, .. }) if source.kind() == ErrorKind::StorageFull);
+        self.fetcher.view().catch_up.lacks_room.store(is_full, Ordering::Relaxed);
+        result
+    }
+
+    /// Fails if a node that was stuck has received a block.
+    fn check_needed(&self) -> Result<(), SnapshotError> {
+        let height = self.fetcher.view().state.load().height;
+        if self.stuck_at.is_some_and(|stuck_at| height > stuck_at) { Err(SnapshotError::Unneeded) } else { Ok(()) }
+    }
+
+    /// Fetches all parts, from all peers that have them.
+    async fn fetch_parts(self: &Arc<Self>) -> Result<(), SnapshotError> {
         let parts = self.missing.count();
         let (begin, mut reported, mut progress) =
             (Instant::now(), Instant::now(), (Instant::now(), self.missing.stage()));
@@ -103,10 +142,7 @@ impl Download {
             if missing == 0 {
                 return Ok(());
             }
-            let height = self.fetcher.view().state.load().height;
-            if self.stuck_at.is_some_and(|stuck_at| height > stuck_at) {
-                return Err(SnapshotError::Unneeded);
-            }
+            self.check_needed()?;
             if missing != last_part.1 {
                 last_part = (Instant::now(), missing);
             } else if last_part.0.elapsed() >= self.limits.part_time {
@@ -131,7 +167,7 @@ impl Download {
             peers.truncate(self.limits.peers.saturating_sub(workers.len()));
             for peer in peers {
                 asked.insert(peer);
-                workers.spawn(Arc::clone(&self).fetch_from(peer));
+                workers.spawn(Arc::clone(self).fetch_from(peer));
             }
             tokio::select! {
                 Some(ended) = workers.join_next() => refused.extend(ended.ok().flatten()),
@@ -170,7 +206,7 @@ impl Download {
             let is_last = outputs.len() < SNAPSHOT_PIECE_OUTPUTS;
             let files = Arc::clone(&self.files);
             let mut copy = place.take().unwrap_or_else(|| files.new_copy(part));
-            match self.fetcher.on_disk(move |_, _| files.append(&mut copy, outputs, is_last).map(|()| copy)).await {
+            match self.store(move || files.append(&mut copy, outputs, is_last).map(|()| copy)).await {
                 Ok(_) if is_last => share.finish(part),
                 Ok(copy) => *place = Some(copy),
                 Err(SnapshotError::Forged(error)) => {

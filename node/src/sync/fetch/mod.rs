@@ -105,6 +105,7 @@ impl Fetcher {
             let lacks_source = view.catch_up.lacks_source.load(Ordering::Relaxed);
             if height != last.0 || !(view.is_far_behind() || lacks_source) {
                 last = (height, Instant::now());
+                view.catch_up.lacks_room.store(false, Ordering::Relaxed);
             }
             // Once all peers have said that they lack the block, no request for it is under way.
             let time_limit = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };

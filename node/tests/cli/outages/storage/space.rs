@@ -1,10 +1,14 @@
 //! Chains of several segments: pruning returns their space (D-24), and a lost one returns (D-27).
 
-use super::{Chain, Layout, START};
+use super::{COIN, Chain, Layout, START};
 use crate::remedies::site::command_in;
 use serde_json::json;
 use std::sync::OnceLock;
 use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, until};
+use timecoin_node::bounds::DISK_FREE_BYTES_MIN;
+use timecoin_node::config::GenesisFile;
+use timecoin_protocol::codec::encode;
+use timecoin_testkit::{coin, genesis_output, spend};
 
 const NAME: &str = "follower";
 /// Length of the chains: more than two segments.
@@ -97,6 +101,42 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
         let said = chain.script(NAME, &on_full_disk(&script), 0);
         assert!(said.contains("free a few MB") && said.contains("ok: blocks.redb: blocks 2"), "{said}");
     }
+}
+
+/// Regression test: it deleted the finished download, and fetched it again and again.
+#[test]
+fn a_newcomer_without_room_for_the_ledger_keeps_its_download_and_waits_d_21() {
+    if !can_mount() {
+        return;
+    }
+    let chain = Chain::new(Layout::Segments);
+    let network = GenesisFile::read(&chain.network.path("genesis.toml")).unwrap().genesis.hash();
+    let validator = Node::start(&mut chain.validator());
+    // The snapshot gets 0.9 MB, in many parts.
+    for number in 0..60 {
+        let inputs = [0, 1, 2].map(|at| (genesis_output(&network, chain.first_coin + 3 * number + at), COIN));
+        let payment = spend(inputs, [coin(&chain.user.public(), 1_000); 250], "", &[&chain.user], &network);
+        let params = json!([hex::encode(encode(&payment)), 3 * COIN]);
+        until("admission", || {
+            chain.ask("node-1", &validator, "sendrawtransaction", params.clone())["result"].is_string()
+        });
+    }
+    validator.await_blocks(14 * EPOCH_BLOCKS);
+    validator.stop("-TERM");
+    chain.script("node-1", "timed db prune --keep-epochs 12; rm -rf data/snapshots", 0);
+    chain.script("", "mkdir follower peer; cp -r node-1/data peer/", 0);
+
+    let mount = "mkdir data; mount -t tmpfs -o size=300m disk data; exec \"$@\"";
+    let newcomer = Node::start(&mut chain.network.wrapped(&["unshare", "--mount", "sh", "-ec", mount, "sh"], NAME));
+    let script =
+        |script: &str| chain.script(NAME, &format!("cd /proc/{}/cwd/data; {script}", newcomer.process.id()), 0);
+    script(&format!("fallocate --length $(($(stat -fc '%a * %S' .) - {DISK_FREE_BYTES_MIN} - 3000000)) .other"));
+    let _peer = newcomer.join(chain.network.timed("peer"));
+    chain.network.await_log(NAME, "is loaded once you free some space");
+    newcomer.await_health("[!] sync: stuck: its disk has no room for the snapshot");
+    script("rm .other");
+    chain.network.await_log(NAME, "the snapshot is complete");
+    assert!(!chain.network.log(NAME).contains("abandoned"), "{}", chain.network.log(NAME));
 }
 
 /// Regression test: health stayed green, and each request mended only its own block.
