@@ -58,7 +58,8 @@ impl Remains {
             return Err(files.fault(written.last.next(), "later blocks depend on it"));
         }
         if files.recorded_tip()? > written.last {
-            return Err(files.fault(written.last.next(), "it is missing"));
+            let cause = "it is missing; bring back the node's blocks, or run the node until it has fetched them";
+            return Err(files.fault(written.last.next(), cause));
         }
         // A checkpoint above the journal's tip would make that journal look like an old copy (D-16).
         let recorded = base.blocks(files, written.recorded(base.height()))?;

@@ -78,7 +78,7 @@ fn a_stop_without_a_checkpoint_is_clean_and_still_exposes_a_bare_mount_and_a_sta
     std::fs::create_dir(path("data/blocks")).unwrap();
     assert_eq!(Process::start(&mut network.timed("node-1")).wait().code(), Some(4));
     assert!(network.log("node-1").contains("is its disk mounted?"));
-    maintain(&network, "relaunch export").fails_with("it is missing");
+    maintain(&network, "relaunch export").fails_with("it is missing; bring back the node's blocks");
     std::fs::rename(path("disk"), path("data/blocks")).unwrap();
 
     std::fs::rename(path("stale"), path("validator.key.history")).unwrap();

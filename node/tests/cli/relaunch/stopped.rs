@@ -88,7 +88,9 @@ fn an_export_ends_the_validator_on_the_old_network_and_can_be_repeated() {
     net.run("echo other > taken; timed history export @2 earlier; cp -p earlier copy; timed history import @2 earlier");
     net.refused("timed relaunch export @1 --output taken", "already exists with different content");
     assert_eq!(net.signing(1), "enabled");
+    net.run("echo 'the draft of an interrupted export' > first.part");
     net.run("timed relaunch export @1 --output first; timed relaunch export @1 --output again; cmp first again");
+    assert_eq!(net.run("find . -maxdepth 1 -name '*.part'"), "");
     net.refused("timed run @1", "was exported and ended");
     net.refused("timed history create @1 --never-signed", "vote history");
     net.run("timed relaunch export @2");

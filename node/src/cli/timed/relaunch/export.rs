@@ -8,7 +8,7 @@ use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::genesis::short;
 use crate::config::read_genesis;
 use crate::exit::Exit;
-use crate::platform::{link_target, make_public};
+use crate::platform::{link_target, make_public, with_suffix};
 use crate::relaunch::{Export, RelaunchError};
 use crate::status::signing;
 use crate::store::{LongWork, OldHistory, Remains, StoreError};
@@ -104,10 +104,7 @@ impl Draft {
     /// Writes the export beside `path`, and reads it back. Refuses to replace a file with other content.
     fn write(export: &Export, chain: &Remains, key: Option<&SecretKey>, path: &Path) -> Result<Self, Failure> {
         let work = LongWork::counted("writing and checking the export", chain.state.utxo_count.saturating_mul(2));
-        let target = link_target(path);
-        let dir = directory_of(&target);
-        let created = std::fs::create_dir_all(dir).and_then(|()| NamedTempFile::with_suffix_in(".export.part", dir));
-        let mut file = created.map_err(unwritable(path))?;
+        let mut file = create_draft(&link_target(path)).map_err(unwritable(path))?;
         let written = export.write(chain.outputs()?.inspect(|_| work.advance(1)), key, file.as_file_mut(), path);
         let signature = written.map_err(|error| match error {
             StoreError::Io { source, .. } => unwritable(path)(source),
@@ -156,6 +153,18 @@ impl Draft {
         sync_directory(directory_of(&target))?;
         make_public(path)
     }
+}
+
+/// Creates `TARGET.part`. The name is fixed, so that the next try replaces the draft of an interrupted one.
+fn create_draft(target: &Path) -> io::Result<NamedTempFile> {
+    let dir = directory_of(target);
+    std::fs::create_dir_all(dir)?;
+    let _ = std::fs::remove_file(with_suffix(target, ".part"));
+    tempfile::Builder::new()
+        .prefix(target.file_name().unwrap_or_default())
+        .rand_bytes(0)
+        .suffix(".part")
+        .tempfile_in(dir)
 }
 
 fn next_chunk(file: impl Read) -> io::Result<Vec<u8>> {
