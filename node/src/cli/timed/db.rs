@@ -166,7 +166,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     let MaintenanceReport { sound, faults } =
         maintenance.verify(&genesis, arguments.signatures, &|text| output.detail(text));
-    super::role::staleness(&config).iter().for_each(|reason| output.warn(reason));
+    super::role::staleness_warning(&config, &genesis).iter().for_each(|reason| output.warn(reason));
     let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
     parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
@@ -224,7 +224,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
             .inspect_err(|_| saved_text(&maintenance).iter().for_each(|text| output.note(text)))?;
         done.push(text);
     }
-    super::role::staleness(&config).iter().for_each(|reason| output.warn(reason));
+    super::role::staleness_warning(&config, &genesis).iter().for_each(|reason| output.warn(reason));
     let saved: Vec<_> = maintenance.saved_files().iter().map(|file| file.display().to_string()).collect();
     let value =
         json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "saved": saved, "faults": texts(&left)});

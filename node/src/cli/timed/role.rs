@@ -110,6 +110,14 @@ pub(super) fn staleness(config: &NodeConfig) -> Option<String> {
     })
 }
 
+/// Returns the [`staleness`] as a warning, except for a new key beside data that was restored from a backup. That key
+/// has no other history to look for.
+pub(super) fn staleness_warning(config: &NodeConfig, genesis: &Genesis) -> Option<String> {
+    let head = peek_history(&current_history(&configured_history(config)?));
+    let is_new = Role::of(&config.data_dir).is_none() && head.is_some_and(|head| !counts(&head, genesis));
+    if is_new { None } else { staleness(config) }
+}
+
 /// Lets a start without a key offer all blocks that the directory's validator has recorded (D-3).
 pub(super) fn prepare_following(config: &NodeConfig, genesis: &Genesis) {
     if let Some(history) = last_history(&config.data_dir).filter(|_| config.validator_key_file.is_none())

@@ -25,7 +25,8 @@ fn back_up(chain: &Chain, code: i32) -> Value {
 
 /// Restores the backup as `new-node`, which must know all payments without a peer.
 fn restore(chain: &Chain, height: u64) {
-    chain.script("", &format!("rm -rf new-node; {}", page(1)), 0);
+    let said = chain.script("", &format!("rm -rf new-node; {}", page(1)), 0);
+    assert!(!said.contains("old copy"), "the new key has no other history: {said}");
     let restored = Node::start(&mut chain.archive("new-node"));
     restored.await_height(height);
     assert!((0..chain.paid.len()).all(|payment| chain.height_of("new-node", &restored, payment) > 0));
