@@ -10,7 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_client::{Chain, Trust, account};
+use timecoin_client::{Chain, Error, Trust, account};
 use timecoin_node::cli::Failure as NodeFailure;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -29,6 +29,8 @@ const FAN_OUT_FEE_UNITS: u64 = priced_bytes(TRANSACTION_BYTES_MAX, FAN_OUT);
 const AT_ONCE: usize = 32;
 /// Longest that a transaction may take to become final.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(40);
+/// Longest that a node may refuse a transaction as busy. On a large ledger it does so for a whole checkpoint (D-10).
+const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time allowed for the pools to drain.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while the pools drain.
@@ -219,7 +221,13 @@ async fn finish(
     let transaction = Transaction::sign(body, &keys, genesis);
     // Runs at a multiple of the minimum fee exceed the node's default ceiling on purpose.
     let max_fee = transaction.body.fee();
-    Ok(purse.chain.send(&transaction, max_fee, FINAL_TIMEOUT).await.map_err(NodeFailure::from)?.txid)
+    let end = Instant::now() + BUSY_TIMEOUT;
+    loop {
+        match purse.chain.send(&transaction, max_fee, FINAL_TIMEOUT).await {
+            Err(Error::NotFinal { reason, .. }) if reason.contains("busy") && Instant::now() < end => {}
+            sent => return Ok(sent.map_err(NodeFailure::from)?.txid),
+        }
+    }
 }
 
 /// Waits until all pools are empty.
