@@ -24,7 +24,14 @@ const MARK: &str = ".rescued-";
 
 /// Returns the number and the name of the last rescue of the history at `path`.
 fn last_rescue(path: &Path) -> Option<(u64, PathBuf)> {
-    let stem = with_suffix(&link_target(path), MARK);
+    // A rescue between an operator's `rm` and `ln -s` lies beside the link, and not beside its target.
+    let target = link_target(path);
+    let beside_link = last_rescue_beside(path).filter(|(_, name)| name.file_name() != target.file_name());
+    last_rescue_beside(&target).max(beside_link)
+}
+
+fn last_rescue_beside(path: &Path) -> Option<(u64, PathBuf)> {
+    let stem = with_suffix(path, MARK);
     let start = stem.file_name()?.to_str()?;
     let files = directory_of(&stem).read_dir().ok()?.flatten();
     let rescues =
@@ -173,4 +180,23 @@ fn retire(file: File) -> Result<(), StoreError> {
     let mut history = StoredJournal::read_file(StoreFile::History, file)?;
     let head = history.head.as_ref().and_then(JournalHead::history).cloned();
     head.map_or(Ok(()), |head| history.update(HistoryHead { is_retired: true, ..head }))
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    /// Regression test: the start took the stale copy behind the link, which disabled signing.
+    #[test]
+    fn a_rescue_is_found_after_the_history_has_become_a_link_d_32() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        File::create(path("far")).unwrap();
+        std::os::unix::fs::symlink(path("far"), path("history")).unwrap();
+        for (number, name) in [(7, "history.rescued-7"), (8, "far.rescued-8")] {
+            File::create(path(name)).unwrap();
+            let (found, file) = last_rescue(&path("history")).unwrap();
+            assert_eq!((found, file.file_name().unwrap()), (number, name.as_ref()));
+        }
+    }
 }
