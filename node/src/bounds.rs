@@ -114,7 +114,7 @@ pub const SNAPSHOTS_KEPT: usize = 2;
 pub const EPOCHS_KEPT_MIN: u64 = 12;
 /// Maximum number of blocks pruned in one batch. New blocks cannot be written meanwhile.
 pub const PRUNED_BLOCKS: usize = 256;
-/// Number of transactions at which a pruning batch ends.
+/// Size of a batch in which pruning removes index rows, in transactions of eight rows. Checkpoints wait meanwhile.
 pub const PRUNED_TRANSACTIONS: usize = 4_096;
 /// Maximum number of peers that a snapshot is fetched from concurrently.
 pub const SNAPSHOT_PEERS_MAX: usize = 8;

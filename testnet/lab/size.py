@@ -16,11 +16,17 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 FINALITY_MS_MAX = 2_000
+FINALITY_P99_MS_MAX = 1_000
+STEADY_RATE = 100
+PAYMENT_BYTES_MAX = 25_000
+"""The bytes that a payment may write at the steady rate."""
+CHECKPOINT_BLOCKS = 128
 COMMAND_MB_MAX = 500
 WRITES_PER_BYTE_MAX = 3
 """The bytes that a newcomer may write for each byte of its ledger."""
@@ -57,6 +63,12 @@ def memory_limit(megabytes: int | None) -> Iterator[list[str]]:
         group.rmdir()
 
 
+def is_named(task: Path, name: str) -> bool:
+    with contextlib.suppress(OSError):  # other threads come and go
+        return (task / "comm").read_text().strip() == name
+    return False
+
+
 @dataclass
 class Node:
     """A running node, with its event `ready`."""
@@ -81,8 +93,11 @@ class Node:
         """Returns a figure of the process from /proc."""
         return int(re.findall(rf"{name}:\s+(\d+)", Path(f"/proc/{self.process.pid}/{file}").read_text())[0])
 
-    def processor_seconds(self) -> float:
-        ticks = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
+    def processor_seconds(self, thread: str | None = None) -> float:
+        task = Path(f"/proc/{self.process.pid}")
+        if thread:
+            task = next(each for each in task.glob("task/*") if is_named(each, thread))
+        ticks = (task / "stat").read_text().rsplit(")", 1)[1].split()[11:13]
         return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
 
 
@@ -189,10 +204,12 @@ class Trial:
         with self.running("node-1") as node:
             report = self.load(node, self.given.outputs, self.given.rate, self.given.seconds)
             counts, finality = report["counts"], report["latencies"]["finality_from_send"]
-            is_answered = counts["final"] + counts["rejected"].get("busy", 0) == counts["sent"]
+            excused = counts["rejected"].get("busy", 0) if self.given.untimed else 0
+            is_answered = counts["final"] + excused == counts["sent"]
             self.check(is_answered, f"{counts['final']} of {counts['sent']} payments final; {counts['rejected']}")
             if not self.given.untimed:
-                self.check(finality["max_ms"] <= FINALITY_MS_MAX, f"finality: {finality}")
+                is_quick = finality["max_ms"] <= FINALITY_MS_MAX and finality["p99_ms"] < FINALITY_P99_MS_MAX
+                self.check(is_quick, f"finality: {finality}")
                 age = node.call("getblockcount") - last_snapshot()
                 self.check(
                     age * self.given.block_time < self.given.seconds * 1_000, f"the last snapshot is {age} blocks old"
@@ -203,8 +220,24 @@ class Trial:
             code = node.process.wait()
             self.check(code == 0, f"stop: exit {code} after {time.monotonic() - begin:.1f} s, {memory} MiB at most")
 
+    def count_writes(self) -> None:
+        """Checks the writes of a steady load during its last two checkpoints. The load before has filled the levels."""
+        seconds = 2 * CHECKPOINT_BLOCKS * self.given.block_time // 1_000
+        samples = []
+        with self.running("node-1") as node, ThreadPoolExecutor() as pool:
+            load = pool.submit(self.load, node, self.given.outputs, STEADY_RATE, seconds * 5 // 3)
+            while not load.done():
+                samples.append((time.monotonic(), node.used("io", "wchar"), node.processor_seconds("checkpoint")))
+                time.sleep(0.5)
+            load.result()
+        last = samples[-1]
+        first = next(sample for sample in samples if sample[0] >= last[0] - seconds)
+        written, processor = ((last[at] - first[at]) / (seconds * STEADY_RATE) for at in (1, 2))
+        figure = f"{written / 1_000:.1f} kB written, and {processor * 1e6:.0f} µs for checkpoints"
+        self.check(written <= PAYMENT_BYTES_MAX, f"a payment at {STEADY_RATE} a second: {figure}")
+
     def maintain(self) -> None:
-        """Runs every command, the first ones on the backlog that the stop has left."""
+        """Runs every command, the first ones on the backlog that the last run has left."""
         for line in ("db stats", "db verify", "db backup whole", "db migrate", "snapshot export chain.snapshot"):
             self.command(line, "stopped")
         with self.newcomer() as name:
@@ -236,7 +269,7 @@ def main() -> bool:
     parser.add_argument("--timed", type=Path, help="another node program, such as a release")
     parser.add_argument("--outputs", type=int, default=10_000_000)
     parser.add_argument("--rate", type=int, default=1_500)
-    parser.add_argument("--seconds", type=int, default=300)
+    parser.add_argument("--seconds", type=int, default=600)
     parser.add_argument("--block-time", type=int, default=1_000, metavar="MS")
     parser.add_argument("--epoch-blocks", type=int, default=30, help="a snapshot follows each sixth epoch")
     parser.add_argument("--memory", type=int, metavar="MIB", help="a limit for each node and command; needs root")
@@ -252,6 +285,8 @@ def main() -> bool:
         if small:
             trial.check(large <= JOIN_SLOWDOWN_MAX * small, f"join: {large / small:.2f} times the time for each output")
         trial.pay()
+        if not given.untimed:
+            trial.count_writes()
         trial.maintain()
     return trial.has_missed
 

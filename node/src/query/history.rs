@@ -3,7 +3,7 @@
 use super::error::RpcError;
 use super::pool_view::{effect, paid_to};
 use super::reader::Reader;
-use crate::store::{StoreError, StoredTransaction};
+use crate::store::{StoreError, StoredTransaction, Summary};
 use crate::view::{Pinned, Pool, PoolEntry};
 use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::address::Owner;
@@ -71,6 +71,19 @@ impl Entry {
         let spent = spent(reader, owners, transaction, outputs)?;
         let memo = transaction.body.memo.clone();
         Ok(Self { txid, status: Status::Pending, position: None, time_ms: 0, received, spent, memo })
+    }
+
+    fn of_summary(owners: &BTreeSet<Owner>, (height, position, txid): (Height, u32, Txid), summary: Summary) -> Self {
+        let own = || summary.flows.iter().filter(|flow| owners.contains(&flow.owner));
+        Self {
+            txid,
+            status: Status::Committed(height),
+            position: Some(position),
+            time_ms: summary.time_ms,
+            received: Amount::checked_sum(own().map(|flow| flow.received)).unwrap_or_default(),
+            spent: Amount::checked_sum(own().map(|flow| flow.spent)),
+            memo: summary.memo,
+        }
     }
 
     fn committed(
@@ -153,7 +166,12 @@ pub fn history_of(
     page.retain(|(height, ..)| gap.as_ref().is_none_or(|gap| height > gap.end()));
     let next = page.last().filter(|_| page.len() == extent.blocks).map(|(height, position, _)| (*height, *position));
     let mut blocks = Vec::new();
-    for (_, _, txid) in &page {
+    for (height, position, txid) in &page {
+        if let Some(summary) = pinned.chain.summary(*height, *position)? {
+            let entry = Entry::of_summary(owners, (*height, *position, *txid), summary);
+            blocks.extend(memo.is_none_or(|memo| entry.memo == memo).then_some(entry));
+            continue;
+        }
         let missing = || RpcError::internal(format!("transaction {txid} is listed, but not stored"));
         let stored = pinned.chain.transaction(txid)?.ok_or_else(missing)?;
         if has_memo(&stored.transaction, memo) {

@@ -4,7 +4,8 @@ use super::StoreFile;
 use super::blocks::table;
 use super::database::DatabaseFile;
 use super::ledger::checkpoint::write_genesis;
-use super::ledger::tables::{Rank, memo_key, outpoint_key, owner_key, owner_transaction_key};
+use super::ledger::summaries::{Flow, Summary};
+use super::ledger::tables::{Rank, memo_key, outpoint_key, owner_key, owner_transaction_key, place_key};
 use redb::backends::InMemoryBackend;
 use redb::{ReadableDatabase, TableHandle, Value};
 use timecoin_protocol::address::Owner;
@@ -38,7 +39,7 @@ fn the_document_has_every_table() {
         let database = DatabaseFile::on(file, InMemoryBackend::new()).unwrap();
         match file {
             StoreFile::Blocks => table::fill(&database, genesis.hash()).unwrap(),
-            _ => write_genesis(&database, &genesis, &state).unwrap(),
+            _ => write_genesis(&database, &genesis, &state, file.version()).unwrap(),
         }
         let read = database.begin_read().unwrap();
         let names: Vec<String> = read.list_tables().unwrap().map(|table| table.name().to_owned()).collect();
@@ -53,6 +54,7 @@ fn the_rows_in_the_document_are_those_of_the_tables() {
     let output = Output { amount: Amount(1_000_000), lock: Lock::Address(owner) };
     let utxo = Utxo { output, height: 7, coinbase: false };
     let outpoint = OutPoint { txid: Txid([0x11; 32]), index: 2 };
+    let flow = Flow { owner, received: output.amount, spent: Amount::ZERO };
     let rows = [
         hex::encode(outpoint_key(&outpoint)),
         hex::encode(encode(&utxo)),
@@ -60,6 +62,8 @@ fn the_rows_in_the_document_are_those_of_the_tables() {
         hex::encode(<(u64, u32)>::as_bytes(&(7, 3))),
         hex::encode(owner_transaction_key(&owner, Height(7), 3)),
         hex::encode(memo_key(&owner, b"rent", Height(7), 3)),
+        hex::encode(place_key(Height(7), 3)),
+        hex::encode(encode(&Summary { time_ms: 9, memo: b"rent".to_vec(), flows: vec![flow] })),
     ];
     for row in rows {
         assert!(DOCUMENT.lines().any(|line| line.split_whitespace().last() == Some(&row)), "{row}");

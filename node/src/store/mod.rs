@@ -10,6 +10,7 @@
 //! - *Blocks* are appended to flat segment files, also with one sync.
 //! - The *ledger* is a B-tree in redb as of a *checkpoint*. Each later block is a layer in memory, like
 //!   a memtable. A checkpoint writes many layers at once, without the outputs that they both made and spent.
+//!   Its indexes are leveled LSM trees within that file, so that their random keys do not cost a page each.
 //!
 //! ```text
 //! driver                 writer                                          checkpoint
@@ -87,6 +88,7 @@ pub use journal::sync_times::SyncTimes;
 pub use ledger::LedgerStore;
 pub(crate) use ledger::backlog::Pressure;
 pub use ledger::base::StoredEpoch;
+pub(crate) use ledger::summaries::Summary;
 pub use ledger::tables::Rank;
 pub(crate) use ledger::totals::Total;
 pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};

@@ -7,7 +7,7 @@ use super::ledger::published::Published;
 use super::ledger::{headers, memos};
 use super::snapshots::adoption;
 use super::{
-    Pressure, Rank, SegmentListing, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Total,
+    Pressure, Rank, SegmentListing, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Summary, Total,
     WatchedFiles, block_repair, prune,
 };
 use arc_swap::ArcSwapOption;
@@ -62,8 +62,6 @@ pub struct ChainReader {
     pub(super) published: Arc<Published>,
     pub(super) blocks: Arc<BlockStore>,
     lock: Option<Arc<DirectoryLock>>,
-    /// It changes only while the node is stopped.
-    began_with: Height,
     /// The ledger of all calls, if this reader is pinned.
     pinned: Option<Arc<Overlay>>,
     skips: Arc<headers::Skips>,
@@ -72,13 +70,8 @@ pub struct ChainReader {
 }
 
 impl ChainReader {
-    pub(super) fn new(
-        published: Arc<Published>,
-        blocks: Arc<BlockStore>,
-        lock: Option<Arc<DirectoryLock>>,
-    ) -> Result<Self, StoreError> {
-        let began_with = StoreFile::Ledger.read(|| published.overlay().base().begin())?;
-        Ok(Self { published, blocks, lock, began_with, pinned: None, skips: Arc::default(), last_tree: Arc::default() })
+    pub(super) fn new(published: Arc<Published>, blocks: Arc<BlockStore>, lock: Option<Arc<DirectoryLock>>) -> Self {
+        Self { published, blocks, lock, pinned: None, skips: Arc::default(), last_tree: Arc::default() }
     }
 
     /// Returns a reader whose calls all see the ledger that this one sees now (P-9).
@@ -87,7 +80,6 @@ impl ChainReader {
             published: Arc::clone(&self.published),
             blocks: Arc::clone(&self.blocks),
             lock: self.lock.clone(),
-            began_with: self.began_with,
             pinned: Some(self.ledger()),
             skips: Arc::clone(&self.skips),
             last_tree: Arc::clone(&self.last_tree),
@@ -216,18 +208,19 @@ impl ChainReader {
         self.blocks.files().segments().map_or(0, |segments| segments.bytes())
     }
 
-    /// Returns the height of the last snapshot that this node took, or 0.
+    /// Returns the height up to which this node cannot tell whether a block concerned an owner. It is that of the last
+    /// snapshot that the node took, or one that it has long pruned (D-24), or 0.
     ///
     /// # Errors
     /// Storage failed.
     pub fn began_with(&self) -> Result<Height, StoreError> {
-        Ok(self.began_with)
+        Ok(self.ledger().base().begin())
     }
 
     /// Returns the height from which all transactions can be found. The block of a snapshot is
     /// kept, but not indexed.
     pub(crate) fn known_from(&self) -> Height {
-        self.first_block().max(self.began_with.next())
+        self.first_block().max(self.ledger().base().begin().next())
     }
 
     /// Returns a time after which the transactions of all blocks can be found, in milliseconds, or 0
@@ -323,7 +316,8 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, StoreError> {
-        StoreFile::Ledger.read(|| self.ledger().height_of(hash))
+        // The rows of pruned blocks may wait for a sweep.
+        Ok(StoreFile::Ledger.read(|| self.ledger().height_of(hash))?.filter(|height| self.blocks.has(*height)))
     }
 
     /// Returns a transaction in a block.
@@ -337,6 +331,11 @@ impl ChainReader {
         let Some(block) = self.blocks.block(height)? else { return Ok(None) };
         let transaction = transaction_at(&block, position).ok_or_else(missing)?;
         Ok(Some(StoredTransaction { height, position, transaction, block }))
+    }
+
+    /// Returns the summary of a transaction in a history, unless an earlier program has indexed its block (D-35).
+    pub(crate) fn summary(&self, height: Height, position: u32) -> Result<Option<Summary>, StoreError> {
+        StoreFile::Ledger.read(|| self.ledger().summary(height, position))
     }
 
     /// Returns [`StoredTransaction::path`]. A shop asks for thousands of receipts from one block, so that block's tree

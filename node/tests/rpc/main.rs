@@ -19,6 +19,7 @@ mod public;
 mod reference;
 mod replay;
 mod schemas;
+mod summaries;
 mod sums;
 mod support;
 mod wallets;

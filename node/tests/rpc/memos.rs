@@ -83,7 +83,9 @@ async fn searches_are_right_before_and_after_the_blocks_of_an_earlier_program_ar
     let mut node = shop().restarted(|data| {
         let database = Database::open(data.join("ledger.redb")).unwrap();
         let transaction = database.begin_write().unwrap();
-        assert!(transaction.delete_table(TableDefinition::<&[u8; 32], ()>::new("memos")).unwrap());
+        for level in ["memos", "memos.1", "memos.2", "memos.3", "memos.4"] {
+            transaction.delete_table(TableDefinition::<&[u8; 32], ()>::new(level)).unwrap();
+        }
         transaction.open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap().remove("memos").unwrap();
         transaction.commit().unwrap();
     });

@@ -39,7 +39,7 @@ pub enum DbCommand {
     Compact(FileFlags),
     /// Remove old blocks, also on a full disk. They are gone for good.
     Prune(Prune),
-    /// Store new blocks in blocks/ before rule set 3 does so. Older programs then refuse the directory.
+    /// Switch to the latest layouts, which need fewer writes. Older programs then refuse the directory.
     Migrate(FileFlags),
 }
 
@@ -347,8 +347,11 @@ fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     let (config, maintenance) = open(flags)?;
     let is_changed = maintenance.migrate(&read_genesis(&config.genesis)?)?;
     output.result(&json!({"event": "migrated", "changed": is_changed}), || match is_changed {
-        true => "new blocks go to blocks/, and the stored ones stay in blocks.redb; older programs now refuse this directory".to_owned(),
-        false => "new blocks go to blocks/ already; nothing was changed".to_owned(),
+        true => {
+            "new blocks go to blocks/, and the ledger has the latest layout; older programs now refuse this directory"
+                .to_owned()
+        }
+        false => "the files have the latest layouts already; nothing was changed".to_owned(),
     });
     Ok(Exit::Ok)
 }

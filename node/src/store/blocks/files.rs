@@ -283,14 +283,15 @@ impl BlockFiles {
         self.read_table(table::len)
     }
 
-    /// Removes the table's blocks below `end`.
-    pub fn remove_from_table(&self, end: Height) -> Result<(), StoreError> {
-        if self.read_table(|database| table::first_from(database, Height(0)))?.is_none_or(|first| first >= end) {
-            return Ok(());
-        }
+    /// Removes up to `count` of the table's blocks below `end`. Returns `false` if it has none.
+    pub fn remove_from_table(&self, end: Height, count: usize) -> Result<bool, StoreError> {
+        let first = self.read_table(|database| table::first_from(database, Height(0)))?;
+        let Some(first) = first.filter(|first| *first < end) else { return Ok(false) };
         // If a write met the damaged page, redb would refuse all further work, even reads of intact blocks.
         let damage = self.database.read().unwrap_or_else(PoisonError::into_inner).damage();
-        damage.map_or_else(|| self.write_table(|database| table::remove_below(database, end)), Err)
+        let end = end.min(Height(first.0.saturating_add(count as u64)));
+        damage.map_or_else(|| self.write_table(|database| table::remove_below(database, end)), Err)?;
+        Ok(true)
     }
 
     /// Returns the table's unused space to the file system. Its readers and writers wait meanwhile.

@@ -1,6 +1,5 @@
 //! The table in `blocks.redb`, which takes all blocks until the directory has migrated (D-26).
 
-use crate::store::StoreFile;
 use crate::store::database::durable_write;
 use crate::store::database::schema::{BLOCKS_VERSION_RULES_1, META, raise_version, write_network};
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
@@ -20,7 +19,7 @@ pub const META_SIGNER: &str = "signer";
 /// Creates the empty table.
 pub fn fill(database: &Database, network: GenesisHash) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
-    write_network(&transaction, StoreFile::Blocks, network)?;
+    write_network(&transaction, BLOCKS_VERSION_RULES_1, network)?;
     transaction.open_table(BLOCKS)?;
     Ok(transaction.commit()?)
 }

@@ -8,10 +8,12 @@ mod page;
 pub(super) mod raw;
 pub(super) mod schema;
 mod scratch;
+mod steps;
 
 pub(super) use live::LiveFile;
 pub(super) use page::checksum;
 pub(super) use scratch::Scratch;
+pub(super) use steps::{STEP_ROWS, SteppedWrite};
 
 use super::file_lock::FileLock;
 use super::rename::rename_durably;
@@ -124,8 +126,8 @@ impl DatabaseFile {
         Ok(Self { file, database: Some(database), damage, is_abandoned, lock: None })
     }
 
-    /// Ends all writes, even those that close the database. They would damage a backup that was copied over it, or
-    /// outlast a stop.
+    /// Ends all writes, even those that close the database. They would damage a backup that was copied over it,
+    /// outlast a stop, or make a part of a write durable.
     pub fn abandon(&self) {
         self.is_abandoned.store(true, Ordering::Relaxed);
     }

@@ -18,8 +18,11 @@ pub const BLOCKS_VERSION: u32 = 12;
 /// open the file for as long as they can validate it (U-7).
 pub const BLOCKS_VERSION_RULES_1: u32 = 9;
 const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
-/// Layout version of `ledger.redb`.
-pub const LEDGER_VERSION: u32 = 10;
+/// Highest version of `ledger.redb`: its indexes have levels (D-34).
+pub const LEDGER_VERSION: u32 = 11;
+/// Version of a `ledger.redb` whose indexes are single tables. It stays until the operator migrates it, so that older
+/// programs still open the file.
+pub const LEDGER_VERSION_FLAT: u32 = 10;
 /// Layout version of journals and vote histories. All other versions are refused.
 pub const JOURNAL_VERSION: u32 = 9;
 
@@ -51,7 +54,7 @@ pub enum Layout {
 }
 
 impl StoreFile {
-    /// Returns the version of the layout that this program writes.
+    /// Returns the highest version of the layout that this program writes.
     pub(in crate::store) const fn version(self) -> u32 {
         match self {
             Self::Blocks => BLOCKS_VERSION,
@@ -60,9 +63,13 @@ impl StoreFile {
         }
     }
 
-    /// Returns the version of a new file.
+    /// Returns the lowest version that this program uses as it is.
     pub(in crate::store) const fn first_version(self) -> u32 {
-        if matches!(self, Self::Blocks) { BLOCKS_VERSION_RULES_1 } else { self.version() }
+        match self {
+            Self::Blocks => BLOCKS_VERSION_RULES_1,
+            Self::Ledger => LEDGER_VERSION_FLAT,
+            Self::Journal | Self::History => JOURNAL_VERSION,
+        }
     }
 
     /// Returns the error about a file of another version.
@@ -133,8 +140,8 @@ fn read_network(database: &Database) -> Result<Option<[Vec<u8>; 2]>, redb::Error
 }
 
 /// Writes a database's network and layout version.
-pub fn write_network(transaction: &WriteTransaction, file: StoreFile, network: GenesisHash) -> Result<(), redb::Error> {
-    write_version(transaction, file.first_version())?;
+pub fn write_network(transaction: &WriteTransaction, version: u32, network: GenesisHash) -> Result<(), redb::Error> {
+    write_version(transaction, version)?;
     transaction.open_table(META)?.insert(META_GENESIS, network.0.as_slice())?;
     Ok(())
 }
@@ -146,8 +153,20 @@ pub fn rules_after(block: &CommittedBlock) -> Result<RuleSet, StoreError> {
 
 /// Raises a database's version to at least `version`.
 pub fn raise_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
-    let stored = transaction.open_table(META)?.get(META_SCHEMA)?.and_then(|stored| stored.value().try_into().ok());
-    if stored.map(u32::from_le_bytes) < Some(version) { write_version(transaction, version) } else { Ok(()) }
+    if version_in(&transaction.open_table(META)?)? < Some(version) {
+        write_version(transaction, version)
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns whether the ledger with this table `meta` may have levels in its indexes (D-34).
+pub fn has_levels(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<bool, redb::Error> {
+    Ok(version_in(meta)? > Some(LEDGER_VERSION_FLAT))
+}
+
+fn version_in(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<Option<u32>, redb::Error> {
+    Ok(meta.get(META_SCHEMA)?.and_then(|stored| stored.value().try_into().ok()).map(u32::from_le_bytes))
 }
 
 fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {

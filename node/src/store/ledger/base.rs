@@ -1,16 +1,18 @@
 //! The ledger as of one checkpoint, read through one transaction of the database.
 
+use super::index::{Order, View};
+use super::summaries::Summary;
 use super::tables::{
-    self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_PRUNED,
-    META_SPARSE, META_STATE, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS, VALIDATOR_SETS,
-    outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_of_key,
+    self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_SPARSE,
+    META_STATE, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, SUMMARIES, TRANSACTIONS, UTXOS, VALIDATOR_SETS,
+    outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key, place_of_key,
 };
 use super::totals::{Total, Totals};
 use super::undo::Undo;
 use crate::store::blocks::{BlockFiles, BlockStore, Heights};
-use crate::store::database::schema::{META, rules_after};
+use crate::store::database::schema::{META, has_levels, rules_after};
 use crate::store::{StoreError, StoreFile};
-use redb::{Database, ReadOnlyTable, ReadableDatabase, TableError};
+use redb::{Database, ReadOnlyTable, ReadableDatabase};
 use std::fmt;
 use std::ops::{Bound, Range};
 use std::sync::{Arc, OnceLock};
@@ -24,6 +26,9 @@ use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::trust::SignedHeader;
 use timecoin_protocol::validator::{Epoch, Height, ValidatorSet};
+
+/// Number of index rows from which a migration is advised. They fill about as many pages as a checkpoint changes rows.
+const FLAT_ROWS_MAX: u64 = 1_000_000;
 
 /// The first height of an epoch, and its validators.
 #[derive(Clone, Debug)]
@@ -54,19 +59,28 @@ pub fn first_of(path: &[SignedHeader]) -> Height {
     path.last().map_or(Height(1), |last| last.header.height)
 }
 
+fn height_in(meta: &ReadOnlyTable<&'static str, &'static [u8]>, key: &str) -> Result<Height, redb::Error> {
+    let height = meta.get(key)?;
+    let bytes = height.as_ref().and_then(|height| height.value().first_chunk());
+    Ok(Height(bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))))
+}
+
 /// An immutable view of the tables, unaffected by later writes.
 pub struct Base {
     state: ChainState,
+    begin: Height,
+    has_levels: bool,
     pub(in crate::store) totals: Totals,
     /// Cached, because the path that holds it can be long.
     first_block_ms: OnceLock<Option<u64>>,
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
     utxos: ReadOnlyTable<&'static [u8; 36], &'static [u8]>,
-    owner_utxos: ReadOnlyTable<&'static [u8; 64], &'static [u8]>,
-    transactions: ReadOnlyTable<&'static [u8; 32], (u64, u32)>,
-    owner_transactions: ReadOnlyTable<&'static [u8; 32], &'static [u8; 32]>,
-    memos: Option<ReadOnlyTable<&'static [u8; 32], ()>>,
-    block_hashes: ReadOnlyTable<&'static [u8; 32], u64>,
+    pub owner_utxos: View<64, &'static [u8]>,
+    pub transactions: View<32, (u64, u32)>,
+    pub owner_transactions: View<32, &'static [u8; 32]>,
+    pub memos: View<32, ()>,
+    pub summaries: View<12, &'static [u8]>,
+    pub block_hashes: View<32, u64>,
     epochs: ReadOnlyTable<u64, (u64, &'static [u8; 32])>,
     validator_sets: ReadOnlyTable<&'static [u8; 32], &'static [u8]>,
 }
@@ -78,21 +92,20 @@ impl Base {
         let meta = transaction.open_table(META)?;
         let state = meta.get(META_STATE)?.ok_or_else(|| redb::Error::Corrupted("it has no checkpoint".to_owned()))?;
         let state = tables::decode(state.value())?;
-        let memos = match transaction.open_table(MEMOS) {
-            Err(TableError::TableDoesNotExist(_)) => None,
-            table => Some(table?),
-        };
         Ok(Self {
             state,
+            begin: height_in(&meta, META_BEGIN)?,
+            has_levels: has_levels(&meta)?,
             totals: Totals::default(),
             first_block_ms: OnceLock::new(),
             meta,
             utxos: transaction.open_table(UTXOS)?,
-            owner_utxos: transaction.open_table(OWNER_UTXOS)?,
-            transactions: transaction.open_table(TRANSACTIONS)?,
-            owner_transactions: transaction.open_table(OWNER_TRANSACTIONS)?,
-            memos,
-            block_hashes: transaction.open_table(BLOCK_HASHES)?,
+            owner_utxos: View::open(&transaction, OWNER_UTXOS)?,
+            transactions: View::open(&transaction, TRANSACTIONS)?,
+            owner_transactions: View::open(&transaction, OWNER_TRANSACTIONS)?,
+            memos: View::open_or_empty(&transaction, MEMOS)?,
+            summaries: View::open_or_empty(&transaction, SUMMARIES)?,
+            block_hashes: View::open(&transaction, BLOCK_HASHES)?,
             epochs: transaction.open_table(EPOCHS)?,
             validator_sets: transaction.open_table(VALIDATOR_SETS)?,
         })
@@ -110,12 +123,6 @@ impl Base {
 
     fn value<T: Encode + Decode<()>>(&self, key: &str) -> Result<Option<T>, redb::Error> {
         self.meta.get(key)?.map(|value| tables::decode(value.value())).transpose()
-    }
-
-    fn height_in(&self, key: &str) -> Result<Height, redb::Error> {
-        let height = self.meta.get(key)?;
-        let bytes = height.as_ref().and_then(|height| height.value().first_chunk());
-        Ok(Height(bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))))
     }
 
     /// Returns the header path from the genesis validators to the block from which on all are kept.
@@ -153,18 +160,19 @@ impl Base {
 
     /// Returns the height up to which the table `memos` is complete.
     pub fn memos_end(&self) -> Result<Height, redb::Error> {
-        self.height_in(META_MEMOS)
+        height_in(&self.meta, META_MEMOS)
     }
 
-    /// Returns the height of the last snapshot that this ledger took, or 0. The indexes cover later
-    /// blocks, unless pruned.
-    pub fn begin(&self) -> Result<Height, redb::Error> {
-        self.height_in(META_BEGIN)
+    /// Returns the height after which the indexes know of every payment, if only by a marker. It is that of the last
+    /// snapshot that this ledger took, or of the last marker that pruning has removed, or 0 (D-24).
+    pub fn begin(&self) -> Height {
+        self.begin
     }
 
-    /// Returns the height below which pruning has removed the index rows.
-    pub fn pruned(&self) -> Result<Height, redb::Error> {
-        self.height_in(META_PRUNED)
+    /// Returns whether the indexes are single tables, and so large that levels would save much (D-34).
+    pub fn should_migrate(&self) -> bool {
+        let rows = self.owner_utxos.rows + self.transactions.rows + self.owner_transactions.rows;
+        !self.has_levels && rows >= FLAT_ROWS_MAX
     }
 
     /// Returns the undo data of the checkpoint's block, if it has any.
@@ -196,7 +204,7 @@ impl Base {
 
     /// Returns whether the hash of a block is known. May read the whole table.
     fn is_indexed(&self, height: Height) -> Result<bool, redb::Error> {
-        for row in self.block_hashes.range::<&[u8; 32]>(..)? {
+        for row in self.block_hashes.range((Bound::Unbounded, Bound::Unbounded), Order::Ascending)? {
             if row?.1.value() == height.0 {
                 return Ok(true);
             }
@@ -287,10 +295,10 @@ impl Base {
         let last = owner_key(owner, &Rank::new(Amount(0), OutPoint { txid: Txid([u8::MAX; 32]), index: u32::MAX }));
         let after = after.map(|rank| owner_key(owner, &rank));
         let start = after.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-        let rows = self.owner_utxos.range::<&[u8; 64]>((start, Bound::Included(&last)))?;
+        let rows = self.owner_utxos.range((start, Bound::Included(&last)), Order::Ascending)?;
         Ok(rows.map(|row| {
             let (key, utxo) = row?;
-            Ok((outpoint_of(key.value()), tables::decode(utxo.value())?))
+            Ok((outpoint_of(&key), tables::decode(utxo.value())?))
         }))
     }
 
@@ -311,8 +319,9 @@ impl Base {
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, redb::Error> {
         let (first, last) =
             (owner_transaction_key(owner, from, 0), owner_transaction_key(owner, Height(u64::MAX), u32::MAX));
-        let row = self.owner_transactions.range::<&[u8; 32]>(&first..=&last)?.next().transpose()?;
-        Ok(row.map(|(key, _)| place_of_key(key.value()).0))
+        let keys = (Bound::Included(&first), Bound::Included(&last));
+        let row = self.owner_transactions.range(keys, Order::Ascending)?.next().transpose()?;
+        Ok(row.map(|(key, _)| place_of_key(&key).0))
     }
 
     /// Returns the transactions of an owner below `before`, newest first.
@@ -325,10 +334,10 @@ impl Base {
         let last = owner_transaction_key(owner, Height(u64::MAX), u32::MAX);
         let before = before.map(|(height, position)| owner_transaction_key(owner, height, position));
         let end = before.as_ref().map_or(Bound::Included(&last), Bound::Excluded);
-        let rows = self.owner_transactions.range::<&[u8; 32]>((Bound::Included(&first), end))?;
-        Ok(rows.rev().map(|row| {
+        let rows = self.owner_transactions.range((Bound::Included(&first), end), Order::Descending)?;
+        Ok(rows.map(|row| {
             let (key, txid) = row?;
-            let (height, position) = place_of_key(key.value());
+            let (height, position) = place_of_key(&key);
             Ok((height, position, Txid(*txid.value())))
         }))
     }
@@ -339,9 +348,13 @@ impl Base {
         Ok(row.map(|txid| Txid(*txid.value())))
     }
 
+    pub(in crate::store) fn summary(&self, height: Height, position: u32) -> Result<Option<Summary>, redb::Error> {
+        self.summaries.get(&place_key(height, position))?.map(|row| tables::decode(row.value())).transpose()
+    }
+
     /// Returns whether the table `memos` has a key.
     pub fn has_memo_key(&self, key: &[u8; 32]) -> Result<bool, redb::Error> {
-        self.memos.as_ref().map_or(Ok(false), |memos| Ok(memos.get(key)?.is_some()))
+        Ok(self.memos.get(key)?.is_some())
     }
 
     /// Returns the heights and positions in a range of the table `memos`, newest first.
@@ -349,8 +362,8 @@ impl Base {
         &self,
         keys: Range<&[u8; 32]>,
     ) -> Result<impl Iterator<Item = Result<(Height, u32), redb::Error>>, redb::Error> {
-        let rows = self.memos.as_ref().map(|memos| memos.range::<&[u8; 32]>(keys)).transpose()?;
-        Ok(rows.into_iter().flatten().rev().map(|row| Ok(place_of_key(row?.0.value()))))
+        let rows = self.memos.range((Bound::Included(keys.start), Bound::Excluded(keys.end)), Order::Descending)?;
+        Ok(rows.map(|row| Ok(place_of_key(&row?.0))))
     }
 }
 

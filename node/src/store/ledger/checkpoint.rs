@@ -1,24 +1,26 @@
-//! Writes the net effect of consecutive blocks to the ledger tables in one transaction
-//! (`SPEC.md` D-9). Rows are written once, in key order. Outputs both created and spent in these
+//! Writes the net effect of consecutive blocks to the ledger tables, atomically
+//! (`SPEC.md` D-9). Rows are written in key order. Outputs both created and spent in these
 //! blocks are skipped.
 
+use super::index::{self, Batch, prefix};
 use super::layer::{Layer, transactions};
 use super::memos;
 use super::tables::{
-    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, TRANSACTIONS, UTXOS,
-    VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
+    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, SUMMARIES,
+    TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
 };
-use crate::store::StoreFile;
-use crate::store::database::durable_write;
 use crate::store::database::schema::{META, write_network};
-use redb::{Database, ReadableTable, WriteTransaction};
-use std::cmp::Ordering;
+use crate::store::database::{SteppedWrite, durable_write};
+use redb::{Database, ReadableTable, Value, WriteTransaction};
 use std::sync::Arc;
 use timecoin_protocol::block::Commit;
 use timecoin_protocol::codec::{append, encode};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
+
+/// Number of changed outputs in a checkpoint for each further tombstone that one owner may get.
+const ROWS_PER_TOMBSTONE: usize = 1_024;
 
 /// The net change to one output.
 #[derive(Clone, Copy, Debug)]
@@ -30,13 +32,18 @@ pub enum Net<'a> {
 }
 
 /// Writes `layers`, which follow the checkpoint, and the state after them.
-pub fn write(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
+pub fn write(transaction: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
     let Some((first, last)) = layers.first().zip(layers.last()) else { return Ok(()) };
-    write_outputs(transaction, &net_changes(layers))?;
+    let changes = net_changes(layers);
+    write_outputs(transaction, &changes)?;
+    write_owner_outputs(transaction, &changes)?;
     write_transactions(transaction, layers)?;
     write_owner_transactions(transaction, layers)?;
     let memo_keys = layers.iter().flat_map(|layer| layer.memo_keys()).copied().collect();
     memos::extend(transaction, first.changes().height(), last.changes().height(), memo_keys)?;
+    for layer in layers {
+        index::append(transaction, SUMMARIES, layer.summaries())?;
+    }
     write_blocks(transaction, layers)?;
     for state in layers.iter().map(|layer| &layer.changes().delta().state) {
         if has_closed_epoch(state) {
@@ -53,14 +60,19 @@ pub fn has_closed_epoch(state: &ChainState) -> bool {
     state.epoch_start == state.height.next()
 }
 
-/// Resets the ledger to genesis, whose state is `state`.
-pub fn write_genesis(database: &Database, genesis: &Genesis, state: &ChainState) -> Result<(), redb::Error> {
+/// Resets the ledger to genesis, whose state is `state`, with the layout of `version`.
+pub fn write_genesis(
+    database: &Database,
+    genesis: &Genesis,
+    state: &ChainState,
+    version: u32,
+) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     let earlier: Vec<_> = transaction.list_tables()?.collect();
     for table in earlier {
         transaction.delete_table(table)?;
     }
-    write_network(&transaction, StoreFile::Ledger, genesis.hash())?;
+    write_network(&transaction, version, genesis.hash())?;
     write_new(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     write_first(&transaction, state)?;
     Ok(transaction.commit()?)
@@ -74,9 +86,14 @@ pub fn write_commit(transaction: &WriteTransaction, commit: &Commit, state: &Cha
 
 /// Inserts new outputs.
 pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
-    let mut made: Vec<_> = outputs.iter().map(|(outpoint, utxo)| (outpoint, Net::Made(utxo))).collect();
-    made.sort_unstable_by_key(|(outpoint, _)| *outpoint);
-    write_outputs(transaction, &made)
+    let mut utxos = transaction.open_table(UTXOS)?;
+    let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
+    for (outpoint, utxo) in outputs {
+        let value = encode(utxo);
+        utxos.insert(&outpoint_key(outpoint), value.as_slice())?;
+        owner_utxos.insert(&owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), value.as_slice())?;
+    }
+    Ok(())
 }
 
 /// Writes the initial state of a ledger that has no earlier blocks.
@@ -84,6 +101,7 @@ pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result
     transaction.open_table(TRANSACTIONS)?;
     transaction.open_table(OWNER_TRANSACTIONS)?;
     transaction.open_table(MEMOS)?;
+    transaction.open_table(SUMMARIES)?;
     transaction.open_table(BLOCK_HASHES)?;
     write_epoch(transaction, state)?;
     write_state(transaction, state)
@@ -110,84 +128,83 @@ pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
     net_changes
 }
 
-/// Returns the first bytes of a key as a number. Sorting compares these first, which nearly always
-/// decides, and spares it a call of `memcmp` or a pointer into another block's memory.
-fn prefix<const N: usize>(key: &[u8; N]) -> u64 {
-    key.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
-}
-
 /// Applies `changes`, which must be sorted by outpoint.
-fn write_outputs(transaction: &WriteTransaction, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
-    let mut utxos = transaction.open_table(UTXOS)?;
-    // Both tables have the same values, so each is encoded once. A spent output gets an empty range.
-    let mut values = Vec::new();
-    let mut owned = Vec::with_capacity(changes.len());
-    for &(outpoint, net) in changes {
-        let key = outpoint_key(outpoint);
-        let start = values.len();
-        match net {
-            Net::Made(utxo) => {
-                append(utxo, &mut values);
-                utxos.insert(&key, values.split_at(start).1)?;
-            }
-            Net::Spent(_) => {
-                if utxos.remove(&key)?.is_none() {
-                    return Err(redb::Error::Corrupted(format!("output {outpoint} is spent but was never created")));
+fn write_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
+    let mut value = Vec::new();
+    write.in_steps(changes, |step, changes| {
+        let mut utxos = step.open_table(UTXOS)?;
+        for &(outpoint, net) in changes {
+            let key = outpoint_key(outpoint);
+            match net {
+                Net::Made(utxo) => {
+                    value.clear();
+                    append(utxo, &mut value);
+                    utxos.insert(&key, value.as_slice())?;
+                }
+                Net::Spent(_) => {
+                    if utxos.remove(&key)?.is_none() {
+                        return Err(redb::Error::Corrupted(format!(
+                            "output {outpoint} is spent but was never created"
+                        )));
+                    }
                 }
             }
         }
+        Ok(())
+    })
+}
+
+fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
+    let mut batch = Batch::default();
+    let mut spent = Vec::new();
+    let mut value = Vec::new();
+    for &(outpoint, net) in changes {
         let (Net::Made(utxo) | Net::Spent(utxo)) = net;
-        owned.push((owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), start..values.len()));
-    }
-    owned.sort_unstable_by(|(one, _), (other, _)| key_order(one, other));
-    let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
-    for (key, value) in owned {
-        match values.get(value).filter(|value| !value.is_empty()) {
-            Some(value) => owner_utxos.insert(&key, value)?,
-            None => owner_utxos.remove(&key)?,
-        };
-    }
-    Ok(())
-}
-
-/// Compares two keys as the database does.
-fn key_order<const N: usize>(one: &[u8; N], other: &[u8; N]) -> Ordering {
-    prefix(one).cmp(&prefix(other)).then_with(|| one.cmp(other))
-}
-
-fn write_transactions(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
-    let places = |layer: &Arc<Layer>| {
-        let height = layer.changes().height().0;
-        transactions(layer.changes().delta()).map(|(position, txid)| (txid, (height, position))).collect::<Vec<_>>()
-    };
-    let mut rows: Vec<_> = layers.iter().flat_map(places).collect();
-    rows.sort_unstable();
-    let mut table = transaction.open_table(TRANSACTIONS)?;
-    for (txid, place) in rows {
-        table.insert(&txid.0, place)?;
-    }
-    Ok(())
-}
-
-fn write_owner_transactions(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
-    let mut rows = Vec::new();
-    for layer in layers {
-        for (owner, changes) in layer.owners() {
-            let height = layer.changes().height();
-            rows.extend(
-                changes
-                    .transactions
-                    .iter()
-                    .map(|(position, txid)| (owner_transaction_key(owner, height, *position), *txid)),
-            );
+        let key = owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo));
+        if matches!(net, Net::Made(_)) {
+            value.clear();
+            append(utxo, &mut value);
+            batch.push(key, &value);
+        } else {
+            spent.push(key);
         }
     }
-    rows.sort_unstable_by(|(one, _), (other, _)| key_order(one, other));
-    let mut table = transaction.open_table(OWNER_TRANSACTIONS)?;
-    for (key, txid) in rows {
-        table.insert(&key, &txid.0)?;
+    // Each query for an owner steps over its tombstones. An exchange would gather hundreds of thousands, so an owner
+    // that spends much loses its rows at once. They lie together, which makes that cheap.
+    let tombstones_max = 1 + changes.len() / ROWS_PER_TOMBSTONE;
+    let mut erased = Vec::new();
+    spent.sort_unstable();
+    for of_owner in spent.chunk_by(|one, other| one.first_chunk::<20>() == other.first_chunk()) {
+        if of_owner.len() > tombstones_max {
+            erased.extend_from_slice(of_owner);
+        } else {
+            of_owner.iter().for_each(|key| batch.push(*key, &[]));
+        }
     }
-    Ok(())
+    index::erase(write, OWNER_UTXOS, &erased)?;
+    index::insert(write, OWNER_UTXOS, batch)
+}
+
+fn write_transactions(write: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
+    let mut batch = Batch::default();
+    for changes in layers.iter().map(|layer| layer.changes()) {
+        for (position, txid) in transactions(changes.delta()) {
+            batch.push(txid.0, &<(u64, u32)>::as_bytes(&(changes.height().0, position)));
+        }
+    }
+    index::insert(write, TRANSACTIONS, batch)
+}
+
+fn write_owner_transactions(write: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
+    let mut batch = Batch::default();
+    for layer in layers {
+        for (owner, changes) in layer.owners() {
+            for (position, txid) in &changes.transactions {
+                batch.push(owner_transaction_key(owner, layer.changes().height(), *position), &txid.0);
+            }
+        }
+    }
+    index::insert(write, OWNER_TRANSACTIONS, batch)
 }
 
 fn write_blocks(transaction: &WriteTransaction, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {

@@ -1,13 +1,16 @@
 //! One block's effect, indexed in memory for lookups.
 
+use super::index::Batch;
 use super::memos;
-use super::tables::Rank;
+use super::summaries::Summary;
+use super::tables::{Rank, place_key};
 use super::totals::Total;
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::{Commit, CommittedBlock};
+use timecoin_protocol::codec::append;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::BlockDelta;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
@@ -117,6 +120,8 @@ pub struct Layer {
     owners: HashMap<Owner, OwnerChanges>,
     /// The block's keys of the table `memos`, in order.
     memo_keys: Vec<[u8; 32]>,
+    /// The block's rows of the table `summaries`, in order.
+    summaries: Batch<12>,
     commit: Commit,
 }
 
@@ -135,25 +140,39 @@ impl Layer {
         }
         let transfers = block.block.transactions.iter().map(|transfer| &transfer.body);
         let bodies = std::iter::once(&block.block.coinbase).chain(transfers);
+        let mut summaries = Batch::default();
+        let mut summary = Summary { time_ms: block.block.header.time_ms, ..Summary::default() };
+        let mut row = Vec::new();
         for ((position, txid), body) in transactions(&changes.delta).zip(bodies) {
-            let spent = body.outpoints().filter_map(|input| changes.find(input));
-            let spent = spent.map(|position| &output_at(&changes.delta, position).1.output);
-            for output in spent.chain(&body.outputs) {
-                let owned = &mut owners.entry(*output.lock.owner()).or_default().transactions;
-                if owned.last().is_none_or(|(last, _)| *last != position) {
-                    owned.push((position, txid));
-                }
+            summary.describe(body, |input| {
+                let (_, utxo) = output_at(&changes.delta, changes.find(&input.outpoint)?);
+                Some(*utxo.output.lock.owner())
+            });
+            for flow in &summary.flows {
+                owners.entry(flow.owner).or_default().transactions.push((position, txid));
+            }
+            // Most coinbases pay nobody, and so are in no history.
+            if !summary.flows.is_empty() {
+                row.clear();
+                append(&summary, &mut row);
+                summaries.push(place_key(changes.height(), position), &row);
             }
         }
         for owner in owners.values_mut() {
             owner.created.sort_unstable_by_key(|index| changes.rank(*index));
         }
-        Self { changes, owners, memo_keys: memos::keys_of(&block.block), commit: block.commit.clone() }
+        Self { changes, owners, memo_keys: memos::keys_of(&block.block), summaries, commit: block.commit.clone() }
     }
 
     /// Builds a layer that cannot be searched by owner or memo, and must not be written. That saves most of its memory.
     pub fn without_indexes(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
-        Self { changes, owners: HashMap::new(), memo_keys: Vec::new(), commit: block.commit.clone() }
+        Self {
+            changes,
+            owners: HashMap::new(),
+            memo_keys: Vec::new(),
+            summaries: Batch::default(),
+            commit: block.commit.clone(),
+        }
     }
 
     pub fn commit(&self) -> &Commit {
@@ -170,6 +189,10 @@ impl Layer {
 
     pub fn memo_keys(&self) -> &[[u8; 32]] {
         &self.memo_keys
+    }
+
+    pub fn summaries(&self) -> &Batch<12> {
+        &self.summaries
     }
 
     pub fn owners(&self) -> impl Iterator<Item = (&Owner, &OwnerChanges)> {

@@ -3,12 +3,14 @@
 //! Earlier programs open the same ledger and do not write this table. The ledger therefore records
 //! the height up to which it is complete, and [`catch_up`] adds the rest from the blocks.
 
+use super::index::{self, Batch};
 use super::published::Published;
 use super::tables::{MEMOS, META_MEMOS, memo_key};
 use crate::store::blocks::BlockStore;
+use crate::store::database::SteppedWrite;
 use crate::store::database::schema::META;
 use crate::store::{StoreError, StoreFile};
-use redb::{ReadableTable, WriteTransaction};
+use redb::ReadableTable;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::Block;
 use timecoin_protocol::validator::Height;
@@ -35,10 +37,10 @@ pub fn keys_of(block: &Block) -> Vec<[u8; 32]> {
 /// Adds the `keys` of the blocks from `first` to `last`, unless the index ends elsewhere than right
 /// below them.
 pub fn extend(
-    transaction: &WriteTransaction,
+    transaction: &mut SteppedWrite<'_>,
     first: Height,
     last: Height,
-    mut keys: Vec<[u8; 32]>,
+    keys: Vec<[u8; 32]>,
 ) -> Result<(), redb::Error> {
     let mut meta = transaction.open_table(META)?;
     let end = meta.get(META_MEMOS)?.and_then(|end| end.value().try_into().ok()).map_or(0, u64::from_le_bytes);
@@ -46,12 +48,10 @@ pub fn extend(
         return Ok(());
     }
     meta.insert(META_MEMOS, last.0.to_le_bytes().as_slice())?;
-    keys.sort_unstable();
-    let mut table = transaction.open_table(MEMOS)?;
-    for key in keys {
-        table.insert(&key, ())?;
-    }
-    Ok(())
+    drop(meta);
+    let mut batch = Batch::default();
+    keys.into_iter().for_each(|key| batch.push(key, &[]));
+    index::insert(transaction, MEMOS, batch)
 }
 
 /// Indexes one batch of the blocks between the end of the index and the checkpoint. Returns `false`

@@ -3,17 +3,23 @@
 //!
 //! `tables` has the rows of `ledger.redb`, and `base` reads them as of one checkpoint. Each later
 //! block is a `layer` in memory, and an `overlay` joins both. `published` shares the current overlay
-//! between threads, and `backlog` runs each `checkpoint`. `memos` keeps the index by memo complete.
+//! between threads, and `backlog` runs each `checkpoint`.
+//!
+//! An `index` spreads its rows over levels, so that writes stay cheap. `memos` keeps the one by memo complete,
+//! `summaries` spare histories the blocks, and `sweep` removes the rows of pruned blocks.
 
 pub(super) mod backlog;
 pub(super) mod base;
 pub(super) mod checkpoint;
 pub(super) mod headers;
+pub(super) mod index;
 mod layer;
 pub(super) mod memos;
 pub(super) mod overlay;
 pub(super) mod published;
 pub(super) mod rebuild;
+pub(super) mod summaries;
+pub(super) mod sweep;
 pub(super) mod tables;
 pub(super) mod totals;
 pub(super) mod undo;

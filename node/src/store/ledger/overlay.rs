@@ -6,7 +6,8 @@
 use super::base::{Base, StoredEpoch};
 use super::checkpoint::{Net, net_changes};
 use super::layer::{Layer, OwnerChanges};
-use super::tables::{Rank, memo_key, place_of_key};
+use super::summaries::Summary;
+use super::tables::{Rank, decode, memo_key, place_key, place_of_key};
 use crate::bounds::{LAYERS_MAX, ROWS_MAX};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -236,6 +237,14 @@ impl Overlay {
         let owned = layer.owner(owner).map_or(&[][..], |changes| &changes.transactions);
         let at = owned.binary_search_by_key(&position, |(position, _)| *position).ok();
         Ok(at.and_then(|at| owned.get(at)).map(|(_, txid)| *txid))
+    }
+
+    /// Returns the summary of a transaction, unless an earlier program has indexed its block.
+    pub(in crate::store) fn summary(&self, height: Height, position: u32) -> Result<Option<Summary>, redb::Error> {
+        match self.layers.iter().find(|layer| layer.changes().height() == height) {
+            Some(layer) => layer.summaries().get(&place_key(height, position)).map(decode).transpose(),
+            None => self.base.summary(height, position),
+        }
     }
 
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, redb::Error> {

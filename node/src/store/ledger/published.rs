@@ -8,11 +8,9 @@ use super::overlay::Overlay;
 use super::undo::Undo;
 use crate::bounds::{CHECKPOINT_LAYERS, CHECKPOINT_ROWS};
 use crate::mutex::lock;
-use crate::store::database::DatabaseFile;
-use crate::store::database::durable_write;
+use crate::store::database::{DatabaseFile, SteppedWrite};
 use crate::store::{StoreError, StoreFile};
 use arc_swap::ArcSwap;
-use redb::WriteTransaction;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 /// The published overlay, shared by the driver, the readers and the checkpoint thread.
@@ -87,19 +85,22 @@ impl Published {
         })
     }
 
-    /// Modifies the tables in one transaction, and switches readers to the result.
-    pub fn change(&self, change: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>) -> Result<(), StoreError> {
+    /// Modifies the tables atomically, and switches readers to the result.
+    pub fn change(
+        &self,
+        change: impl FnOnce(&mut SteppedWrite<'_>) -> Result<(), redb::Error>,
+    ) -> Result<(), StoreError> {
         self.write(lock(&self.checkpoint), change)
     }
 
     fn write(
         &self,
         _alone: MutexGuard<'_, ()>,
-        change: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
+        change: impl FnOnce(&mut SteppedWrite<'_>) -> Result<(), redb::Error>,
     ) -> Result<(), StoreError> {
         let base = StoreFile::Ledger.tried(|| {
-            let transaction = durable_write(&self.database)?;
-            change(&transaction)?;
+            let mut transaction = SteppedWrite::begin(&self.database)?;
+            change(&mut transaction)?;
             transaction.commit()?;
             Base::open(&self.database)
         });

@@ -23,6 +23,8 @@ pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableD
 pub const OWNER_TRANSACTIONS: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
 /// Hash of owner and memo ‖ height ‖ position. A ledger of an earlier program may lack this table.
 pub const MEMOS: TableDefinition<'static, &[u8; 32], ()> = TableDefinition::new("memos");
+/// Height ‖ position → canonical `Summary`. Earlier programs write no rows here.
+pub const SUMMARIES: TableDefinition<'static, &[u8; 12], &[u8]> = TableDefinition::new("summaries");
 /// Block hash → height.
 pub const BLOCK_HASHES: TableDefinition<'static, &[u8; 32], u64> = TableDefinition::new("block_hashes");
 
@@ -33,8 +35,8 @@ pub const VALIDATOR_SETS: TableDefinition<'static, &[u8; 32], &[u8]> = TableDefi
 
 /// Key in `meta`: canonical `ChainState` of the checkpoint.
 pub const META_STATE: &str = "state";
-/// Key in `meta`, if it started from a snapshot: the snapshot's height, u64
-/// little-endian. The indexes cover later blocks.
+/// Key in `meta`: the height of the last snapshot that the ledger took, or up to which pruning has removed the markers;
+/// u64 little-endian. The indexes cover later blocks.
 pub const META_BEGIN: &str = "begin";
 /// Key in `meta`, if early blocks are missing: the header path from the genesis
 /// validators to the first stored block.
@@ -44,8 +46,6 @@ pub const META_PATH: &str = "path";
 pub const META_COMMIT: &str = "commit";
 /// Key in `meta`: the runs of blocks that were kept when a snapshot replaced the outputs.
 pub const META_EARLIER: &str = "earlier";
-/// Key in `meta`: the height below which pruning has removed the index rows.
-pub const META_PRUNED: &str = "pruned";
 /// Key in `meta`: the height up to which [`MEMOS`] is complete. Earlier releases do not update it.
 pub const META_MEMOS: &str = "memos";
 /// Key in `meta`, if the checkpoint closes an epoch: canonical `Undo`. Earlier releases do not update it.
@@ -122,6 +122,11 @@ pub fn outpoint_of(key: &[u8; 64]) -> OutPoint {
 /// Encodes a [`OWNER_TRANSACTIONS`] key, which sorts by owner, then height and position.
 pub fn owner_transaction_key(owner: &Owner, height: Height, position: u32) -> [u8; 32] {
     joined([&owner.0, &height.0.to_be_bytes(), &position.to_be_bytes()])
+}
+
+/// Encodes a [`SUMMARIES`] key, which sorts by height and position.
+pub fn place_key(height: Height, position: u32) -> [u8; 12] {
+    joined([&height.0.to_be_bytes(), &position.to_be_bytes(), &[]])
 }
 
 /// Encodes a [`MEMOS`] key. The keys of one owner and memo sort by height and position.

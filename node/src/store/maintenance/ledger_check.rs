@@ -2,12 +2,14 @@
 
 use crate::store::blocks::BlockStore;
 use crate::store::ledger::base::Base;
+use crate::store::ledger::index::Order;
 use crate::store::ledger::memos;
 use crate::store::ledger::overlay::Overlay;
-use crate::store::ledger::tables::{self, OWNER_UTXOS, Rank, owner_key};
+use crate::store::ledger::tables::{self, Rank, owner_key};
 use crate::store::reader::set_of;
 use crate::store::{LongWork, StoreError, StoreFile};
-use redb::{Database, ReadableDatabase, ReadableTable};
+use redb::Database;
+use std::ops::Bound;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
@@ -41,21 +43,21 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -
     if !file.read(|| set_of(base.outputs()?.inspect(|_| work.advance(1))))?.is_of(&state) {
         return Err(fault("the set of unspent outputs"));
     }
-    if !file.read(|| owned(ledger, &work))?.is_of(&state) {
+    if !file.read(|| owned(&base, &work))?.is_of(&state) {
         return Err(file.corrupt("the index of outputs by owner does not have the unspent outputs"));
     }
     Ok(state)
 }
 
 /// Reads the owner index, skipping rows with a wrong key.
-fn owned(ledger: &Database, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
-    let table = ledger.begin_read()?.open_table(OWNER_UTXOS)?;
-    let rows = table.iter()?.inspect(|_| work.advance(1)).map(|row| row.map_err(redb::Error::from));
+fn owned(base: &Base, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
+    let rows = base.owner_utxos.range((Bound::Unbounded, Bound::Unbounded), Order::Ascending)?;
+    let rows = rows.inspect(|_| work.advance(1));
     set_of(rows.filter_map(|row| {
         row.and_then(|(key, utxo)| {
-            let outpoint = tables::outpoint_of(key.value());
+            let outpoint = tables::outpoint_of(&key);
             let utxo: Utxo = tables::decode(utxo.value())?;
-            let is_in_place = owner_key(utxo.output.lock.owner(), &Rank::of(outpoint, &utxo)) == *key.value();
+            let is_in_place = owner_key(utxo.output.lock.owner(), &Rank::of(outpoint, &utxo)) == key;
             Ok(is_in_place.then_some((outpoint, utxo)))
         })
         .transpose()
@@ -75,6 +77,9 @@ pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), Sto
         let txid = body.txid();
         if file.read(|| ledger.place_of(&txid))? != Some((height, position)) {
             return Err(lacks(format!("transaction {txid}")));
+        }
+        if file.read(|| ledger.summary(height, position))?.is_some_and(|summary| !summary.fits(body, header.time_ms)) {
+            return Err(file.corrupt(format!("its summary of transaction {txid} does not fit block {height}")));
         }
         for output in &body.outputs {
             let found = file.read(|| ledger.transactions_of(output.lock.owner(), Some((height, position + 1)), 1))?;

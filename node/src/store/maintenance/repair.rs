@@ -6,6 +6,7 @@ use super::verify::Progress;
 use crate::store::blocks::folder::{FOLDER, segment_files};
 use crate::store::blocks::{BlockFiles, damage};
 use crate::store::database::DatabaseFile;
+use crate::store::database::schema::{LEDGER_VERSION, LEDGER_VERSION_FLAT, network_of};
 use crate::store::directory::remove;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::checkpoint;
@@ -115,7 +116,12 @@ impl Maintenance {
                 file.tried(|| database.check_integrity()).map(drop)
             }
             Remedy::DeleteJournal => set_aside(StoreFile::Journal),
-            Remedy::RebuildLedger => set_aside(StoreFile::Ledger).and_then(|()| self.rebuild_ledger(genesis)),
+            Remedy::RebuildLedger => {
+                // A repair must not end the way back to an earlier release.
+                let is_flat = matches!(self.ledger_version(), Ok(Some(LEDGER_VERSION_FLAT)));
+                set_aside(StoreFile::Ledger)?;
+                self.rebuild_ledger(genesis, if is_flat { LEDGER_VERSION_FLAT } else { LEDGER_VERSION })
+            }
             Remedy::DeleteBlocks => self.delete_blocks(),
         }
     }
@@ -132,11 +138,16 @@ impl Maintenance {
         delete(&self.path(StoreFile::Blocks))
     }
 
-    fn rebuild_ledger(&self, genesis: &Genesis) -> Result<(), StoreError> {
+    fn ledger_version(&self) -> Result<Option<u32>, StoreError> {
+        let Some(ledger) = self.look_at(StoreFile::Ledger)? else { return Ok(None) };
+        Ok(network_of(StoreFile::Ledger, &ledger)?.map(|(version, _)| version))
+    }
+
+    fn rebuild_ledger(&self, genesis: &Genesis, version: u32) -> Result<(), StoreError> {
         let files = BlockFiles::open(self.lock.dir(), genesis.hash())?;
         let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
-        StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state))?;
+        StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state, version))?;
         // Stop at the journal's tip, or the journal would look like an old copy (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
         let written = usable_blocks(&files, files.written(Height(0))?, Height(0), head.as_ref())?;

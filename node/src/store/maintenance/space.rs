@@ -55,7 +55,7 @@ impl Maintenance {
         let base = Base::of(&database)?;
         let blocks = base.blocks(files, base.height())?;
         let before = blocks.kept();
-        let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None)?;
+        let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None);
         let work = LongWork::begin("removing old blocks");
         KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune(epochs)?;
         drop(work);

@@ -5,6 +5,7 @@ use crate::store::blocks::BlockFiles;
 use crate::store::blocks::folder::FOLDER;
 use crate::store::database::schema;
 use crate::store::ledger::base::Base;
+use crate::store::ledger::index;
 use crate::store::{Heights, LongWork, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableHandle};
 use std::path::PathBuf;
@@ -112,15 +113,22 @@ impl Maintenance {
     }
 }
 
+/// Returns the use of each table. The levels of an index count as one.
 fn tables_of(database: &Database) -> Result<Vec<TableUse>, redb::Error> {
     let read = database.begin_read()?;
-    let mut tables = Vec::new();
+    let mut tables: Vec<TableUse> = Vec::new();
     for handle in read.list_tables()? {
-        let name = handle.name().to_owned();
+        let name = index::name_of(handle.name()).to_owned();
         let table = read.open_untyped_table(handle)?;
         let stats = table.stats()?;
         let bytes = stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
-        tables.push(TableUse { name, rows: table.len()?, bytes });
+        match tables.iter_mut().find(|known| known.name == name) {
+            Some(index) => {
+                index.rows += table.len()?;
+                index.bytes += bytes;
+            }
+            None => tables.push(TableUse { name, rows: table.len()?, bytes }),
+        }
     }
     Ok(tables)
 }

@@ -52,9 +52,9 @@ pub(super) fn fit(
 
 /// Returns whether the last block is that of a snapshot, which is newer than a journal only because it came from
 /// others (D-21).
-pub(super) fn is_snapshot(base: &Base, written: Written) -> Result<bool, StoreError> {
-    let begin = StoreFile::Ledger.read(|| base.begin())?;
-    Ok(begin.0 > 0 && begin == base.height() && begin == written.last)
+pub(super) fn is_snapshot(base: &Base, written: Written) -> bool {
+    let begin = base.begin();
+    begin.0 > 0 && begin == base.height() && begin == written.last
 }
 
 /// Returns whether a start in `dir` would find that the vote history in `file` is an old copy. Changes nothing.
@@ -67,7 +67,7 @@ pub(crate) fn is_stale(file: &Path, dir: &Path, network: GenesisHash) -> bool {
         let ledger = DatabaseFile::look_at(StoreFile::Ledger, dir).ok()??;
         let base = Base::of(&ledger).ok()?;
         let written = usable_blocks(&files, files.written(base.height()).ok()?, base.height(), Some(head)).ok()?;
-        let are_from_others = is_snapshot(&base, written).ok()? || was_away(files.signer().ok()?, head);
+        let are_from_others = is_snapshot(&base, written) || was_away(files.signer().ok()?, head);
         Some(!are_from_others && mismatch(head.tip, written, base.height()) == Some(Cause::OlderThanBlocks))
     };
     exposed_tip(dir, &journal, network).is_some() || is_behind_blocks() == Some(true)

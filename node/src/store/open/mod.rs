@@ -10,7 +10,7 @@ pub(super) use signer::usable_blocks;
 
 use super::blocks::folder::{FOLDER, InDirectory, SegmentFolder, segment_files};
 use super::blocks::{BlockFiles, BlockStore, damage};
-use super::database::schema::{self, Layout, META};
+use super::database::schema::{self, LEDGER_VERSION, Layout, META};
 use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
@@ -282,7 +282,7 @@ impl Files {
             );
         }
         let written = usable_blocks(&files, written, base.height(), journal.head.as_ref())?;
-        let is_snapshot = fit::is_snapshot(&base, written)?;
+        let is_snapshot = fit::is_snapshot(&base, written);
         let are_from_others = is_snapshot || signer::was_away(files.signer()?, journal.filled_head()?);
         let lowest_fitting_tip = if is_snapshot { Height(0) } else { written.recorded(base.height()) };
         let last_signed =
@@ -310,7 +310,7 @@ impl Files {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
             last_commit = blocks.block(tip)?.map(|block| block.commit.clone());
         }
-        let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone())?);
+        let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone()));
         if let Fit::Moved(provenance) = fit {
             fit::adopt(&mut journal, &reader, provenance)?;
         }
@@ -359,7 +359,7 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
         _ => tracing::warn!("the ledger and the first blocks are missing; fetching the chain again"),
     }
     let state = genesis_state(genesis)?;
-    StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state))
+    StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state, LEDGER_VERSION))
 }
 
 /// Refuses an empty `blocks/` that should have the last block of a checkpoint or a stop, unless a repair has accepted

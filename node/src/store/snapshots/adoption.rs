@@ -11,7 +11,7 @@ use super::retained::{SUFFIX_UNFINISHED, files_in};
 use super::trust::{Trust, check_own};
 use crate::platform::link_target;
 use crate::store::blocks::BlockFiles;
-use crate::store::database::schema::{Layout, META, layout_of, write_network};
+use crate::store::database::schema::{LEDGER_VERSION, Layout, META, layout_of, write_network};
 use crate::store::database::{DatabaseFile, durable_write};
 use crate::store::directory::{DirectoryLock, failed, remove};
 use crate::store::ledger::base::{Base, EarlierRun};
@@ -321,7 +321,7 @@ fn make(
     let state = fill(&ledger)?;
     StoreFile::Ledger.tried(|| {
         let transaction = durable_write(&ledger)?;
-        write_network(&transaction, StoreFile::Ledger, genesis.hash())?;
+        write_network(&transaction, LEDGER_VERSION, genesis.hash())?;
         commit_at(transaction, &state, &handover.block.commit, &handover.path_onwards())
     })?;
     Ok(Summary { block: Checkpoint::of(&state), outputs: state.utxo_count })

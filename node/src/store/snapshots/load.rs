@@ -9,6 +9,7 @@
 
 use super::file::{Output, SnapshotError, check_running};
 use crate::store::database::durable_write;
+use crate::store::ledger::index;
 use crate::store::ledger::tables::{OWNER_UTXOS, Rank, UTXOS, outpoint_key, owner_key};
 use crate::store::{LongWork, Sorter, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, TableDefinition, TableHandle, WriteTransaction};
@@ -59,7 +60,7 @@ pub(super) fn stage(
 /// Replaces all outputs with the staged ones.
 pub(super) fn adopt_staged(transaction: &WriteTransaction) -> Result<(), redb::Error> {
     transaction.delete_table(UTXOS)?;
-    transaction.delete_table(OWNER_UTXOS)?;
+    index::delete(transaction, OWNER_UTXOS)?;
     transaction.rename_table(STAGED_UTXOS, UTXOS)?;
     Ok(transaction.rename_table(STAGED_OWNER_UTXOS, OWNER_UTXOS)?)
 }

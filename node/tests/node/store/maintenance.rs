@@ -1,7 +1,7 @@
 //! Faults that `timed db` finds and repairs (`SPEC.md` D-22).
 
 use crate::store::support::solo::Stopped;
-use crate::store::support::{Choices, edit_database};
+use crate::store::support::{Choices, edit_database, flatten};
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
 use std::path::PathBuf;
 use timecoin_node::store::{Maintenance, MaintenanceReport, Remedy, StoreFile};
@@ -80,6 +80,7 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
 
     let ledger = |change_ledger: fn(&WriteTransaction)| {
         let node = Stopped::new();
+        flatten(&node.ledger());
         edit_database(&node.ledger(), change_ledger);
         let found = faults(&node);
         assert_eq!(repair(&node), [Remedy::RebuildLedger], "{found}");
@@ -98,6 +99,12 @@ fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
     assert!(found.contains("its indexes lack a payment"), "{found}");
     let found = ledger(|transaction| drop(transaction.open_table(MEMOS).unwrap().pop_first().unwrap()));
     assert!(found.contains("its indexes lack a memo"), "{found}");
+    let found = ledger(|transaction| {
+        let mut summaries = transaction.open_table(TableDefinition::<&[u8; 12], &[u8]>::new("summaries")).unwrap();
+        let key = *summaries.first().unwrap().unwrap().0.value();
+        summaries.insert(&key, [0, 0, 0].as_slice()).unwrap();
+    });
+    assert!(found.contains("its summary of transaction"), "{found}");
 }
 
 /// Regression test: a node with a flipped ledger bit ran until that output was spent, then

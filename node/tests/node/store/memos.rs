@@ -1,7 +1,7 @@
 //! Completing the index of memos from stored blocks (`STORE.md` D-29).
 
 use crate::store::support::solo::{MEMO, Stopped};
-use crate::store::support::{Chain, edit_database};
+use crate::store::support::{Chain, edit_database, flatten};
 use redb::TableDefinition;
 use std::path::Path;
 use timecoin_node::store::Store;
@@ -10,6 +10,7 @@ use timecoin_protocol::engine::{Journal, Ledger, Record};
 
 /// Empties the index and sets its end, as if an earlier program had written the blocks above it.
 fn cut_index(ledger: &Path, end: u64) {
+    flatten(ledger);
     edit_database(ledger, |transaction| {
         transaction.delete_table(TableDefinition::<&[u8; 32], ()>::new("memos")).unwrap();
         let mut meta = transaction.open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();

@@ -5,6 +5,7 @@ mod directory;
 mod downloads;
 mod history;
 mod journal;
+mod levels;
 mod maintenance;
 mod memos;
 mod model;

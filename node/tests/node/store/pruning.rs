@@ -1,8 +1,8 @@
 //! Tests of pruning old blocks (`SPEC.md` D-24).
 
-use crate::store::support::Choices;
 use crate::store::support::disk::Disk;
 use crate::store::support::solo::{MEMO, Solo, Stopped};
+use crate::store::support::{Choices, flatten};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use std::sync::Arc;
 use timecoin_node::store::{ChainReader, Disks, KeptSnapshots, Maintenance, Store};
@@ -75,6 +75,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 
     // No rows of pruned blocks remain.
+    flatten(&node.ledger());
     let database = Database::open(node.ledger()).unwrap();
     let tables = database.begin_read().unwrap();
     let transactions = tables.open_table(TRANSACTIONS).unwrap();
@@ -83,6 +84,8 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     assert!(hashes.iter().unwrap().all(|row| row.unwrap().1.value() >= first.0));
     let memos = tables.open_table(MEMOS).unwrap();
     assert!(memos.iter().unwrap().all(|row| row.unwrap().0.value()[20..28] >= first.0.to_be_bytes()[..]));
+    let summaries = tables.open_table(TableDefinition::<&[u8; 12], &[u8]>::new("summaries")).unwrap();
+    assert!(summaries.first().unwrap().unwrap().0.value()[..8] >= first.0.to_be_bytes()[..]);
     let history = tables.open_table(HISTORY).unwrap();
     let txids = history.iter().unwrap().map(|row| *row.unwrap().1.value());
     let removed = txids.filter(|txid| transactions.get(txid).unwrap().is_none()).count();

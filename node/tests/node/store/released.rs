@@ -7,6 +7,7 @@ use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
 use timecoin_node::store::{HistoryAt, Maintenance, Store, StoreFile, Trust, import_snapshot};
 use timecoin_node::wallet::read_key;
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
@@ -26,6 +27,9 @@ const NETWORK_RULES_3: &[u8] = include_bytes!("../../data/network-rules-3.tar.zs
 /// A killed validator that has pruned, at height 203, and a follower with a gap and two listed blocks
 /// (blocks 12).
 const NETWORK_BLOCKS_12: &[u8] = include_bytes!("../../data/network-blocks-12.tar.zst");
+
+/// The data of a sole validator at height 36. Its indexes have rows in levels, and 16 tombstones (ledger 11).
+const NETWORK_LEDGER_11: &[u8] = include_bytes!("../../data/network-ledger-11.tar.zst");
 
 fn unpack(archive: &[u8], dir: &Path) {
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
@@ -134,6 +138,23 @@ fn segments_gaps_and_the_list_of_damaged_blocks_open_whole_d_26() {
     assert_eq!(&opened.state, state);
     assert_eq!(opened.reader.kept().to_string(), "blocks 1 to 23, 151 to 203");
     assert_eq!(opened.reader.damaged_blocks().to_string(), "blocks 7 to 8");
+}
+
+#[test]
+fn levels_tombstones_and_summaries_open_whole_d_34() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_LEDGER_11, dir.path());
+    let genesis = GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis;
+    let data = dir.path().join("net/node-1/data");
+    let report = Maintenance::of(&data, None).unwrap().verify(&genesis, true, &|_| {});
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
+    let opened = Store::open(&data, &genesis).unwrap();
+    assert_eq!(opened.state.hash.to_string(), "03c1cd5971475486b81d95b6930ab18956fb8e0d764aaa46db18e3cb46495326");
+    let owner = Owner(hex::FromHex::from_hex("e4b73fe6deaa3a6af44a7801c00af71b978f25ad").unwrap());
+    let outputs = opened.reader.utxos_of(&owner, None, 9).unwrap();
+    assert_eq!(Vec::from_iter(outputs.iter().map(|(_, utxo)| utxo.output.amount.0)), [950_000]);
+    let history = opened.reader.history_of(&owner, None, 9).unwrap();
+    assert_eq!(Vec::from_iter(history.iter().map(|(height, ..)| height.0)), [6, 2]);
 }
 
 /// A directory of a release goes on in segments, and keeps every block that it had.

@@ -2,7 +2,7 @@
 
 use crate::store::support::edit_database;
 use crate::store::support::solo::Stopped;
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle};
+use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
 use std::path::Path;
 use timecoin_node::store::{StoreError, StoreFile};
 use timecoin_protocol::engine::Ledger;
@@ -13,12 +13,11 @@ const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("block
 /// A table that only the previous version had.
 const GONE: TableDefinition<'static, u64, u64> = TableDefinition::new("gone");
 
-/// Downgrades a ledger to the previous version, adding an obsolete table and removing a new one.
+/// Downgrades a ledger to a version without a migration, adding an obsolete table and removing a new one.
 fn make_older(ledger: &Path) {
     edit_database(ledger, |transaction| {
         let mut meta = transaction.open_table(META).unwrap();
-        let version = u32::from_le_bytes(meta.get("schema").unwrap().unwrap().value().try_into().unwrap());
-        meta.insert("schema", (version - 1).to_le_bytes().as_slice()).unwrap();
+        meta.insert("schema", 9_u32.to_le_bytes().as_slice()).unwrap();
         transaction.open_table(GONE).unwrap().insert(1, 1).unwrap();
         transaction.delete_table(TableDefinition::<&[u8; 32], &[u8; 32]>::new("history")).unwrap();
     });

@@ -5,6 +5,7 @@
 pub mod disk;
 pub mod solo;
 
+use redb::{Key, ReadableTable, TableDefinition, Value, WriteTransaction};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_node::store::{ChainReader, LedgerStore};
@@ -28,11 +29,33 @@ pub fn owner(number: u8) -> Owner {
 }
 
 /// Changes the database of a stopped node in one transaction.
-pub fn edit_database(file: &std::path::Path, change: impl FnOnce(&redb::WriteTransaction)) {
+pub fn edit_database(file: &std::path::Path, change: impl FnOnce(&WriteTransaction)) {
     let database = redb::Database::open(file).unwrap();
     let transaction = database.begin_write().unwrap();
     change(&transaction);
     transaction.commit().unwrap();
+}
+
+/// Turns a ledger into one of version 10, whose indexes are single tables. It must have no tombstone.
+pub fn flatten(ledger: &std::path::Path) {
+    fn merge<K: Key + 'static, V: Value + 'static>(transaction: &WriteTransaction, index: &str) {
+        let mut lowest = transaction.open_table(TableDefinition::<K, V>::new(index)).unwrap();
+        for name in (1..=4).map(|level| format!("{index}.{level}")) {
+            let level = transaction.open_table(TableDefinition::<K, V>::new(&name)).unwrap();
+            for (key, value) in level.iter().unwrap().map(Result::unwrap) {
+                lowest.insert(key.value(), value.value()).unwrap();
+            }
+            transaction.delete_table(level).unwrap();
+        }
+    }
+    edit_database(ledger, |transaction| {
+        merge::<&[u8; 64], &[u8]>(transaction, "owner_utxos");
+        merge::<&[u8; 32], (u64, u32)>(transaction, "transactions");
+        merge::<&[u8; 32], &[u8; 32]>(transaction, "history");
+        merge::<&[u8; 32], ()>(transaction, "memos");
+        let mut meta = transaction.open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();
+        meta.insert("schema", 10_u32.to_le_bytes().as_slice()).unwrap();
+    });
 }
 
 /// Returns a devnet with one bond, and two outputs for each owner.

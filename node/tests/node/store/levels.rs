@@ -1,0 +1,105 @@
+//! Indexes in levels, and checkpoints in steps (`STORE.md` D-9, D-34).
+
+use crate::store::support::disk::Disk;
+use crate::store::support::solo::Stopped;
+use crate::store::support::{Chain, Choices, edit_database, flatten};
+use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
+use std::path::Path;
+use timecoin_node::store::{Disks, Maintenance, Opened, Remedy, Store};
+use timecoin_protocol::engine::{Journal, Ledger, Record};
+
+/// Adds a block to the model and to the layers.
+fn grow(opened: &mut Opened, chain: &mut Chain, payments: usize) {
+    let grown = chain.grow(payments, 1);
+    opened.ledger.push(&grown.delta);
+    opened.journal.append(&[Record::Block(grown.block)]).unwrap();
+    opened.ledger.publish().unwrap();
+}
+
+/// Returns a ledger's version, and whether any index has a level above 0.
+fn layout(ledger: &Path) -> (u8, bool) {
+    let database = Database::open(ledger).unwrap();
+    let read = database.begin_read().unwrap();
+    let meta = read.open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();
+    (meta.get("schema").unwrap().unwrap().value()[0], read.list_tables().unwrap().any(|it| it.name().contains('.')))
+}
+
+#[test]
+fn a_ledger_keeps_its_layout_until_it_is_migrated_and_answers_the_same_in_both_d_34() {
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = dir.path().join("ledger.redb");
+    let mut chain = Chain::new();
+    drop(Store::open(dir.path(), &chain.genesis).unwrap());
+    assert_eq!(layout(&ledger), (11, false));
+    flatten(&ledger);
+    for expected in [(10, false), (11, true)] {
+        let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
+        for payments in [40, 1, 3, 0, 2, 1, 20, 2, 2, 1] {
+            grow(&mut opened, &mut chain, payments);
+            opened.ledger.checkpoint().unwrap();
+            chain.assert_same(&opened.reader, &opened.ledger);
+        }
+        drop(opened);
+        assert_eq!(layout(&ledger), expected);
+        let is_changed = Maintenance::of(dir.path(), None).unwrap().migrate(&chain.genesis).unwrap();
+        assert_eq!(is_changed, expected.0 == 10);
+    }
+}
+
+#[test]
+fn a_repair_keeps_the_layout_of_the_ledger_d_34() {
+    for (is_flat, expected) in [(true, (10, false)), (false, (11, true))] {
+        let node = Stopped::new();
+        if is_flat {
+            flatten(&node.ledger());
+        }
+        edit_database(&node.ledger(), |transaction| {
+            drop(transaction.open_table(TableDefinition::<&[u8; 36], &[u8]>::new("utxos")).unwrap().pop_last());
+        });
+        let maintenance = Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap();
+        let faults = || maintenance.verify(&node.solo.genesis, true, &|_| {}).faults;
+        assert!(faults()[0].to_string().contains("ledger.redb"));
+        maintenance.apply(Remedy::RebuildLedger, &node.solo.genesis).unwrap();
+        assert!(faults().is_empty());
+        assert_eq!(layout(&node.ledger()), expected);
+    }
+}
+
+/// The checkpoint has thousands of rows in each table, so it takes many steps, and merges.
+#[test]
+#[ignore = "in the full tier"]
+fn a_power_failure_leaves_all_of_a_large_checkpoint_or_nothing_d_9() {
+    let mut before = Chain::new();
+    let disks = Disks { journal: Disk::default(), blocks: Disk::default(), ledger: Disk::default() };
+    let mut opened = Store::open_on(disks.clone(), &before.genesis).unwrap();
+    grow(&mut opened, &mut before, 1_000);
+    opened.ledger.checkpoint().unwrap();
+    drop(opened);
+    let images = [&disks.journal, &disks.blocks, &disks.ledger].map(Disk::bytes);
+    let mut after = before.clone();
+    let grown = after.grow(2_500, 1);
+
+    let mut luck = Choices(1);
+    let mut failures = 0;
+    for operations in (0..).step_by(67) {
+        let [journal, blocks, ledger] = images.clone().map(Disk::of);
+        let disks = Disks { journal, blocks, ledger };
+        let mut opened = Store::open_on(disks.clone(), &before.genesis).unwrap();
+        opened.ledger.push(&grown.delta);
+        opened.journal.append(&[Record::Block(grown.block.clone())]).unwrap();
+        opened.ledger.publish().unwrap();
+        disks.ledger.fail_after(operations);
+        let is_written = opened.ledger.checkpoint().is_ok();
+        drop(opened);
+
+        let ledger = disks.ledger.after_power_loss(|| luck.below(2) == 0);
+        let opened = Store::open_on(Disks { ledger, ..disks }, &before.genesis).unwrap();
+        let expected = if is_written || opened.state.height == after.state.height { &after } else { &before };
+        expected.assert_same(&opened.reader, &opened.ledger);
+        if is_written {
+            break;
+        }
+        failures += 1;
+    }
+    assert!(failures > 5, "{failures}");
+}
