@@ -204,7 +204,7 @@ impl Base {
 
     /// Returns whether the hash of a block is known. May read the whole table.
     fn is_indexed(&self, height: Height) -> Result<bool, redb::Error> {
-        for row in self.block_hashes.range((Bound::Unbounded, Bound::Unbounded), Order::Ascending)? {
+        for row in self.block_hashes.all()? {
             if row?.1.value() == height.0 {
                 return Ok(true);
             }

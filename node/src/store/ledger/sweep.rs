@@ -1,8 +1,8 @@
 //! Removes the index rows of pruned blocks (`SPEC.md` D-24).
 //!
 //! Removing a block's rows by their keys would cost a page for each. Every row names its height, so a *sweep* reads each
-//! index in order instead, and the rows that go share pages. Readers ignore such rows meanwhile, so a sweep can wait
-//! until it pays, and can be interrupted anywhere.
+//! index in order instead, and the rows that go share pages. Such rows are still true, and readers know which blocks
+//! are gone. So a sweep can wait until it pays, and can be interrupted anywhere.
 //!
 //! Each owner's last pruned row stays in the history as a *marker*. Without it, a replay of the owner's payments from an
 //! earlier block would look complete. When the markers are too many, the ledger gives up the oldest blocks as one from a

@@ -2,14 +2,12 @@
 
 use crate::store::blocks::BlockStore;
 use crate::store::ledger::base::Base;
-use crate::store::ledger::index::Order;
 use crate::store::ledger::memos;
 use crate::store::ledger::overlay::Overlay;
 use crate::store::ledger::tables::{self, Rank, owner_key};
 use crate::store::reader::set_of;
 use crate::store::{LongWork, StoreError, StoreFile};
 use redb::Database;
-use std::ops::Bound;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
@@ -51,8 +49,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -
 
 /// Reads the owner index, skipping rows with a wrong key.
 fn owned(base: &Base, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
-    let rows = base.owner_utxos.range((Bound::Unbounded, Bound::Unbounded), Order::Ascending)?;
-    let rows = rows.inspect(|_| work.advance(1));
+    let rows = base.owner_utxos.all()?.inspect(|_| work.advance(1));
     set_of(rows.filter_map(|row| {
         row.and_then(|(key, utxo)| {
             let outpoint = tables::outpoint_of(&key);

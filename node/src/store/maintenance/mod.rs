@@ -45,7 +45,7 @@ impl Maintenance {
     }
 
     /// Switches to the latest layouts, after which older programs refuse the directory: further blocks go to `blocks/`
-    /// (D-26), and the ledger's indexes get levels (D-34). Returns `false` if both is so already.
+    /// (D-26), and the ledger's indexes get levels (D-34). Returns `false` if both are so already.
     ///
     /// # Errors
     /// The files are of another network or damaged, or the disk failed.
@@ -59,8 +59,8 @@ impl Maintenance {
     /// Raises the ledger's version, and returns whether it had to. Its tables become the lowest levels as they are.
     fn migrate_ledger(&self, genesis: &Genesis) -> Result<bool, StoreError> {
         let file = StoreFile::Ledger;
-        // A start builds a missing or outdated ledger in the latest layout.
-        if !self.path(file).exists() {
+        // A start builds a missing, empty or outdated ledger in the latest layout.
+        if !self.path(file).metadata().is_ok_and(|metadata| metadata.len() > 0) {
             return Ok(false);
         }
         let ledger = self.open(file)?;

@@ -117,10 +117,10 @@ impl Maintenance {
             }
             Remedy::DeleteJournal => set_aside(StoreFile::Journal),
             Remedy::RebuildLedger => {
-                // A repair must not end the way back to an earlier release.
-                let is_flat = matches!(self.ledger_version(), Ok(Some(LEDGER_VERSION_FLAT)));
+                // A repair must not end the way back to an earlier release, even if the version is unreadable.
+                let has_levels = matches!(self.ledger_version(), Ok(Some(LEDGER_VERSION)));
                 set_aside(StoreFile::Ledger)?;
-                self.rebuild_ledger(genesis, if is_flat { LEDGER_VERSION_FLAT } else { LEDGER_VERSION })
+                self.rebuild_ledger(genesis, if has_levels { LEDGER_VERSION } else { LEDGER_VERSION_FLAT })
             }
             Remedy::DeleteBlocks => self.delete_blocks(),
         }

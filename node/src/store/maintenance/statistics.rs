@@ -6,6 +6,7 @@ use crate::store::blocks::folder::FOLDER;
 use crate::store::database::schema;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::index;
+use crate::store::ledger::tables::OWNER_UTXOS;
 use crate::store::{Heights, LongWork, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableHandle};
 use std::path::PathBuf;
@@ -94,11 +95,15 @@ impl Maintenance {
         let Some(database) = self.look_at(file)? else { return Ok((None, Vec::new())) };
         let Some((version, genesis)) = schema::network_of(file, &database)? else { return Ok((None, Vec::new())) };
         statistics.genesis = Some(genesis);
-        let tables = file.read(|| tables_of(&database))?;
+        let mut tables = file.read(|| tables_of(&database))?;
         let is_current = (file.first_version()..=file.version()).contains(&version);
         if is_current && file == StoreFile::Ledger {
             let base = Base::of(&database)?;
             statistics.checkpoint = Some(base.height());
+            // Tombstones, and the rows that they hide, would look like an index that does not fit the outputs.
+            if let Some(index) = tables.iter_mut().find(|table| table.name == OWNER_UTXOS.name()) {
+                index.rows = file.read(|| base.owner_utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1)))?;
+            }
             // Lower blocks are pruned ones in a segment that is still needed, or lie before a gap.
             let kept = file.read(|| base.first_block())?;
             statistics.blocks = statistics.blocks.map(|(first, last)| (first.max(kept), last));

@@ -46,9 +46,21 @@ fn a_ledger_keeps_its_layout_until_it_is_migrated_and_answers_the_same_in_both_d
     }
 }
 
+/// Regression test: `db migrate` called an empty ledger damaged, and `db repair` found nothing to repair.
 #[test]
-fn a_repair_keeps_the_layout_of_the_ledger_d_34() {
-    for (is_flat, expected) in [(true, (10, false)), (false, (11, true))] {
+fn a_migration_leaves_an_empty_ledger_to_the_next_start_d_34() {
+    let node = Stopped::new();
+    std::fs::write(node.ledger(), "").unwrap();
+    Maintenance::of(&node.data, None).unwrap().migrate(&node.solo.genesis).unwrap();
+    assert_eq!(node.open().unwrap().state, node.state);
+    assert_eq!(layout(&node.ledger()), (11, true));
+}
+
+#[test]
+fn a_repair_never_raises_the_version_of_the_ledger_d_34() {
+    for (is_flat, is_cut, expected) in
+        [(true, false, (10, false)), (true, true, (10, false)), (false, false, (11, true))]
+    {
         let node = Stopped::new();
         if is_flat {
             flatten(&node.ledger());
@@ -56,6 +68,9 @@ fn a_repair_keeps_the_layout_of_the_ledger_d_34() {
         edit_database(&node.ledger(), |transaction| {
             drop(transaction.open_table(TableDefinition::<&[u8; 36], &[u8]>::new("utxos")).unwrap().pop_last());
         });
+        if is_cut {
+            std::fs::File::options().write(true).open(node.ledger()).unwrap().set_len(5_000).unwrap();
+        }
         let maintenance = Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap();
         let faults = || maintenance.verify(&node.solo.genesis, true, &|_| {}).faults;
         assert!(faults()[0].to_string().contains("ledger.redb"));

@@ -148,6 +148,9 @@ fn levels_tombstones_and_summaries_open_whole_d_34() {
     let data = dir.path().join("net/node-1/data");
     let report = Maintenance::of(&data, None).unwrap().verify(&genesis, true, &|_| {});
     assert!(report.faults.is_empty(), "{:?}", report.faults);
+    let files = Maintenance::of(&data, None).unwrap().statistics().unwrap().files;
+    let outputs = files.iter().flat_map(|file| &file.tables).filter(|table| table.name.contains("utxos"));
+    assert_eq!(Vec::from_iter(outputs.map(|table| table.rows)), [478, 478]);
     let opened = Store::open(&data, &genesis).unwrap();
     assert_eq!(opened.state.hash.to_string(), "03c1cd5971475486b81d95b6930ab18956fb8e0d764aaa46db18e3cb46495326");
     let owner = Owner(hex::FromHex::from_hex("e4b73fe6deaa3a6af44a7801c00af71b978f25ad").unwrap());

@@ -100,9 +100,10 @@ pub fn insert<const N: usize, V: Value + 'static>(
     let count = batch.rows.len() as u64;
     let bottom_rows = write.open_table(index)?.len()?;
     let capacity = |level| (bottom_rows / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN);
-    // A level that cannot hold the batch would only pass it on.
+    // A level that cannot hold the batch would only pass it on. That costs little for a few rows, and makes tests merge.
+    let lowest = if batch.rows.len() > STEP_ROWS { 0 } else { 1 };
     let mut top = LEVELS - 1;
-    while top > 1 && capacity(top) < count && open(write, index, top)?.is_empty()? {
+    while top > lowest && capacity(top) < count && open(write, index, top)?.is_empty()? {
         top -= 1;
     }
     put(write, index, top, &batch)?;

@@ -116,6 +116,20 @@ fn a_write_merges_a_bounded_number_of_rows_and_keeps_the_levels_small_d_34() {
 }
 
 #[test]
+fn the_tombstone_in_a_large_batch_does_not_overtake_its_row_d_34() {
+    const LARGE_ROWS: u32 = STEP_ROWS as u32 + 1;
+    let database = database(LEDGER_VERSION);
+    change(&database, |write| insert(write, INDEX, batch(1..1 + LARGE_ROWS)));
+    change(&database, |write| insert(write, INDEX, batch(0..1)));
+    assert_eq!(level_rows(&database), [LARGE_ROWS.into(), 0, 0, 0, 1]);
+    let mut large = batch(10_000..10_000 + LARGE_ROWS);
+    large.push(key(0), &[]);
+    change(&database, |write| insert(write, INDEX, large));
+    assert!(view(&database).get(&key(0)).unwrap().is_none());
+    assert_eq!(view(&database).rows, 2 * u64::from(LARGE_ROWS));
+}
+
+#[test]
 fn a_ledger_of_version_10_gets_no_level_d_34() {
     let database = database(LEDGER_VERSION_FLAT);
     change(&database, |write| insert(write, INDEX, batch(0..5)));

@@ -58,6 +58,11 @@ impl<const N: usize, V: Value + 'static> View<N, V> {
         Ok(None)
     }
 
+    /// Returns all rows, in ascending order.
+    pub fn all(&self) -> Result<Rows<N, V>, redb::Error> {
+        self.range((Bound::Unbounded, Bound::Unbounded), Order::Ascending)
+    }
+
     /// Returns the rows between two bounds.
     pub fn range(&self, keys: (Bound<&[u8; N]>, Bound<&[u8; N]>), order: Order) -> Result<Rows<N, V>, redb::Error> {
         let mut cursors = Vec::with_capacity(self.levels.len());
