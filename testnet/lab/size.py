@@ -269,7 +269,7 @@ def main() -> bool:
     parser.add_argument("--timed", type=Path, help="another node program, such as a release")
     parser.add_argument("--outputs", type=int, default=10_000_000)
     parser.add_argument("--rate", type=int, default=1_500)
-    parser.add_argument("--seconds", type=int, default=600)
+    parser.add_argument("--seconds", type=int, default=300)
     parser.add_argument("--block-time", type=int, default=1_000, metavar="MS")
     parser.add_argument("--epoch-blocks", type=int, default=30, help="a snapshot follows each sixth epoch")
     parser.add_argument("--memory", type=int, metavar="MIB", help="a limit for each node and command; needs root")

@@ -47,11 +47,10 @@ pub(super) async fn grow(
     for round in 0..rounds {
         eprintln!("growing the ledger: {} of {outputs} outputs", present + round * early / rounds);
         let owners = strangers(early.div_ceil(rounds), round, rounds, &mut rng);
-        fund_owners(clients, endpoints, &owners, owners.len(), fee_rate(clients).await?).await?;
+        fund_owners(clients, endpoints, &owners, owners.len(), lasting_fee_rate(clients).await?).await?;
     }
 
-    // The remaining blocks may double the minimum fee (L-11).
-    let fee_rate = fee_rate(clients).await?.saturating_mul(2);
+    let fee_rate = lasting_fee_rate(clients).await?;
     let owner = |key: &SecretKey| Owner::from(&key.public());
     let mut keys = account_keys(seed, count);
     keys.sort_by_cached_key(owner);
@@ -66,6 +65,11 @@ pub(super) async fn grow(
     owned.shuffle(&mut rng);
     let (keys, coins) = owned.into_iter().unzip();
     Ok(OldCoins { keys, coins, fee_rate })
+}
+
+/// Returns a fee rate that still suffices in the next epoch. The large blocks of a growing ledger can double it (L-11).
+async fn lasting_fee_rate(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
+    Ok(fee_rate(clients).await?.saturating_mul(2))
 }
 
 /// Returns `count` random addresses from one of `ranges` equal ranges.
