@@ -84,14 +84,19 @@ pub fn write_commit(transaction: &WriteTransaction, commit: &Commit, state: &Cha
     Ok(())
 }
 
-/// Inserts new outputs.
+/// Inserts new outputs. Each table gets them in its own order, which fills its pages.
 pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
+    let mut outputs: Vec<_> = outputs.iter().collect();
+    outputs.sort_unstable_by_key(|(outpoint, _)| *outpoint);
     let mut utxos = transaction.open_table(UTXOS)?;
+    for (outpoint, utxo) in &outputs {
+        utxos.insert(&outpoint_key(outpoint), encode(utxo).as_slice())?;
+    }
+    let key_of = |(outpoint, utxo): &(OutPoint, Utxo)| owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo));
+    outputs.sort_by_cached_key(|output| key_of(output));
     let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
-    for (outpoint, utxo) in outputs {
-        let value = encode(utxo);
-        utxos.insert(&outpoint_key(outpoint), value.as_slice())?;
-        owner_utxos.insert(&owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), value.as_slice())?;
+    for output @ (_, utxo) in outputs {
+        owner_utxos.insert(&key_of(output), encode(utxo).as_slice())?;
     }
     Ok(())
 }

@@ -95,8 +95,9 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
         assert!(result["removed"][0]["last"].as_u64() > Some(BLOCKS - 14 * EPOCH_BLOCKS), "{said}");
         assert!(result["free_bytes"].as_u64() > Some(block_bytes(&chain, "node-1") / 2), "{said}");
 
-        // Earlier releases kept no reserve.
-        chain.script("node-1", "rm data/ledger.reserve", 0);
+        // Earlier releases kept no reserve. And in a ledger from a backup, even the free pages have no space yet.
+        let restore = "timed db prune --keep-epochs 400; timed db backup copy; mv copy/ledger.redb data/";
+        chain.script("node-1", &format!("{restore}; rm data/ledger.reserve"), 0);
         let script = format!("{prune} || truncate --size=-2M data/.other; {prune}; timed db verify");
         let said = chain.script(NAME, &on_full_disk(&script), 0);
         assert!(said.contains("free a few MB") && said.contains("ok: blocks.redb: blocks 2"), "{said}");
