@@ -63,12 +63,6 @@ def memory_limit(megabytes: int | None) -> Iterator[list[str]]:
         group.rmdir()
 
 
-def is_named(task: Path, name: str) -> bool:
-    with contextlib.suppress(OSError):  # other threads come and go
-        return (task / "comm").read_text().strip() == name
-    return False
-
-
 @dataclass
 class Node:
     """A running node, with its event `ready`."""
@@ -93,12 +87,18 @@ class Node:
         """Returns a figure of the process from /proc."""
         return int(re.findall(rf"{name}:\s+(\d+)", Path(f"/proc/{self.process.pid}/{file}").read_text())[0])
 
-    def processor_seconds(self, thread: str | None = None) -> float:
-        task = Path(f"/proc/{self.process.pid}")
-        if thread:
-            task = next(each for each in task.glob("task/*") if is_named(each, thread))
-        ticks = (task / "stat").read_text().rsplit(")", 1)[1].split()[11:13]
+    def processor_seconds(self) -> float:
+        ticks = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
         return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+
+    def written_without_snapshots(self) -> int:
+        """Returns the bytes that the present threads have written. A trial's short epochs bring too many snapshots."""
+        written = 0
+        for task in Path(f"/proc/{self.process.pid}/task").iterdir():
+            with contextlib.suppress(OSError):  # idle threads end
+                if (task / "comm").read_text().strip() != "snapshot":
+                    written += self.used(f"task/{task.name}/io", "wchar")
+        return written
 
 
 class Trial:
@@ -227,14 +227,13 @@ class Trial:
         with self.running("node-1") as node, ThreadPoolExecutor() as pool:
             load = pool.submit(self.load, node, self.given.outputs, STEADY_RATE, seconds * 5 // 3)
             while not load.done():
-                samples.append((time.monotonic(), node.used("io", "wchar"), node.processor_seconds("checkpoint")))
+                samples.append((time.monotonic(), node.written_without_snapshots()))
                 time.sleep(0.5)
             load.result()
-        last = samples[-1]
-        first = next(sample for sample in samples if sample[0] >= last[0] - seconds)
-        written, processor = ((last[at] - first[at]) / (seconds * STEADY_RATE) for at in (1, 2))
-        figure = f"{written / 1_000:.1f} kB written, and {processor * 1e6:.0f} µs for checkpoints"
-        self.check(written <= PAYMENT_BYTES_MAX, f"a payment at {STEADY_RATE} a second: {figure}")
+        end, after = samples[-1]
+        before = next(written for moment, written in samples if moment >= end - seconds)
+        each = (after - before) // (seconds * STEADY_RATE)
+        self.check(0 < each <= PAYMENT_BYTES_MAX, f"a payment at {STEADY_RATE} a second writes {each} bytes")
 
     def maintain(self) -> None:
         """Runs every command, the first ones on the backlog that the last run has left."""
