@@ -1,14 +1,12 @@
 //! Typed calls to a node. Their answers are the node's word; [`Chain`](crate::Chain) checks proofs.
 
-use crate::wallet::{Coin, fee_limit, read_page_url};
+use crate::wallet::Coin;
 use crate::{Client, Error, RpcFailure};
 use serde::Deserialize;
-use serde_json::json;
 use std::time::Duration;
-use timecoin_api::{self as api, ChainInfo, LockKind, PoolInfo};
+use timecoin_api::{self as api, ChainInfo, LockKind};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::rules::{Limits, RuleSet};
@@ -16,8 +14,6 @@ use timecoin_protocol::transaction::{Input, OutPoint, Transaction};
 
 /// Maximum number of outputs read per address, the largest first.
 const OUTPUTS_MAX: usize = 1_000_000;
-/// JSON-RPC's error code for unknown or malformed parameters.
-const INVALID_PARAMS: i32 = -32_602;
 /// Number of outputs requested per page.
 const PAGE_OUTPUTS: usize = 1_000;
 
@@ -45,25 +41,7 @@ impl Network {
 
 /// Asks a node for its network.
 pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
-    Ok(Network::of(&chain_info(client).await?))
-}
-
-impl Client {
-    /// Returns the URL of the network's wallet page, if the node names one.
-    ///
-    /// # Errors
-    /// The node does not answer.
-    pub async fn wallet_page(&self) -> Result<Option<String>, RpcFailure> {
-        match self.ask::<Option<String>>("getwalletpage", json!([])).await {
-            // Earlier releases lack the method.
-            Err(RpcFailure::Refused(_)) => Ok(None),
-            answer => Ok(answer?.and_then(|url| read_page_url(&url).ok())),
-        }
-    }
-}
-
-pub(crate) async fn chain_info(client: &Client) -> Result<ChainInfo, RpcFailure> {
-    client.ask("getblockchaininfo", json!([])).await
+    Ok(Network::of(&client.chain_info().await?))
 }
 
 /// The lock of an output.
@@ -125,13 +103,9 @@ pub async fn unspent(client: &Client, owner: &Owner, network: NetworkKind) -> Re
     let address = address_text(owner, network);
     let mut all: Vec<Unspent> = Vec::new();
     loop {
-        let after = all.last().map(|last| json!({"txid": last.txid, "vout": last.vout, "amount": last.amount}));
-        let options = json!({"limit": PAGE_OUTPUTS, "after": after});
-        let page: Vec<api::Unspent> = client.ask("listunspent", json!([address, options])).await?;
+        let page = client.outputs(&address, all.last().map(Unspent::input), PAGE_OUTPUTS).await?;
         let last = page.len() < PAGE_OUTPUTS;
-        for entry in page {
-            all.push(Unspent::of(entry).ok_or(RpcFailure::Answer { method: "listunspent", what: "a lock" })?);
-        }
+        all.extend(page);
         if last || all.len() >= OUTPUTS_MAX {
             return Ok(all);
         }
@@ -151,35 +125,12 @@ pub async fn coins(client: &Client, keys: &[SecretKey], network: NetworkKind) ->
 
 /// Returns the current minimum fee rate, in units per byte (L-11).
 pub async fn fee_rate(client: &Client) -> Result<u64, RpcFailure> {
-    Ok(client.ask::<PoolInfo>("getmempoolinfo", json!([])).await?.fees.minfee_per_byte.units())
+    client.fee_rate().await
 }
 
 /// Submits a transaction to a node.
 pub async fn submit(client: &Client, transaction: &Transaction) -> Result<(), RpcFailure> {
-    submit_with(client, transaction, None).await
-}
-
-/// Returns `max_fee` if the transaction may be above the default fee ceiling of nodes.
-pub(crate) fn raised_ceiling(transaction: &Transaction, max_fee: Option<Amount>) -> Option<Amount> {
-    let fee = transaction.body.fee().unwrap_or_default();
-    max_fee.filter(|_| fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()))
-}
-
-/// Hands a transaction to a node, and replaces the node's fee ceiling by `max_fee` if necessary.
-pub(crate) async fn submit_with(
-    client: &Client,
-    transaction: &Transaction,
-    max_fee: Option<Amount>,
-) -> Result<(), RpcFailure> {
-    let (method, bytes) = ("sendrawtransaction", hex::encode(encode(transaction)));
-    if raised_ceiling(transaction, max_fee).is_some() {
-        match client.call(method, json!([bytes, max_fee])).await {
-            // Older nodes have neither the ceiling nor the parameter.
-            Err(RpcFailure::Refused(rejection)) if rejection.code == INVALID_PARAMS => {}
-            answer => return answer.map(drop),
-        }
-    }
-    client.call(method, json!([bytes])).await.map(drop)
+    client.submit(transaction, None).await
 }
 
 /// The status of a transaction.
@@ -200,11 +151,7 @@ pub struct Finality {
 }
 
 impl Finality {
-    fn of(api::Finality { txid, mut status, times, .. }: api::Finality) -> Self {
-        // Nodes up to 0.4.0 let a payment conflict with itself if it is sent again after its block was pruned.
-        if status.conflict == Some(Some(txid)) {
-            status = api::Status::new(api::StatusName::Committed);
-        }
+    fn of(api::Finality { status, times, .. }: api::Finality) -> Self {
         Self {
             status: status.status.as_str().to_owned(),
             height: status.height.map(|height| height.0),
@@ -222,9 +169,7 @@ impl Finality {
 /// [`Error::Rejected`] if the node says that it can never be final, [`Error::NotFinal`] if the node
 /// only dropped it, and [`Error::Rpc`] if nothing was decided within `wait`.
 pub async fn wait_final(client: &Client, txid: &Txid, wait: Duration) -> Result<Finality, Error> {
-    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-    let finality = client.ask("waittransactionfinality", json!([txid, wait_ms])).await?;
-    rejected(Finality::of(finality), txid)
+    rejected(Finality::of(client.awaited_finality(txid, wait).await?), txid)
 }
 
 fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
@@ -241,8 +186,7 @@ fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
 
 /// Returns the current status of a transaction.
 pub async fn finality(client: &Client, txid: &Txid) -> Result<Finality, Error> {
-    let finality = client.ask("gettransactionfinality", json!([txid])).await?;
-    rejected(Finality::of(finality), txid)
+    rejected(Finality::of(client.finality(txid).await?), txid)
 }
 
 /// Returns the limits and prices in force, as a node states them. Version 0.1.0 states none.
@@ -265,14 +209,7 @@ pub(crate) fn limits(info: &ChainInfo) -> Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_payment_whose_money_it_has_spent_itself_is_committed() {
-        let txid = Txid([1; 32]);
-        let answer = json!({"txid": txid, "status": "rejected", "final": false, "never_final": true, "conflict": txid});
-        let finality = Finality::of(serde_json::from_value(answer).unwrap());
-        assert_eq!(rejected(finality, &txid).unwrap().status, "committed");
-    }
+    use serde_json::json;
 
     /// Regression test: a payment that one node dropped with its ancestor, or for the fees of a new
     /// epoch, was reported as one that will never be final.

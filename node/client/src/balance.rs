@@ -1,21 +1,18 @@
 //! The money of a set of addresses, and the search for a wallet's addresses. Both are the node's word.
 
-use crate::client::{Answer, Call, View};
 use crate::host::{Host, lock};
+use crate::rpc::View;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, RpcFailure};
 use serde::Serialize;
-use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_api::{self as api, BalanceSum, History};
+use timecoin_api as api;
 use timecoin_protocol::address::Owner;
 
 /// Maximum number of addresses per wallet.
 pub(crate) const ADDRESSES_MAX: usize = 10_000;
 /// Number of addresses beyond the last used one that each search covers.
 pub(crate) const GAP: usize = 100;
-/// Number of addresses in one call of `sumbalances`. They fit a request to a public endpoint.
-const ADDRESSES_PER_SUM: usize = 800;
 
 /// The summed balances of several addresses, in units.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -50,7 +47,7 @@ impl Balance {
         self == Self::default()
     }
 
-    fn plus(self, other: api::Balance) -> Self {
+    pub(crate) fn plus(self, other: api::Balance) -> Self {
         Self {
             spendable: self.spendable.saturating_add(other.spendable.units()),
             settled: self.settled.saturating_add(other.settled.units()),
@@ -112,57 +109,7 @@ impl Chain {
 
     /// Asks the present node.
     pub(crate) async fn survey_once(&self, owners: &[Owner]) -> Result<Survey, RpcFailure> {
-        let method = "sumbalances";
-        let call = |part: &[Owner]| (method, json!([Vec::from_iter(part.iter().map(|owner| self.address(owner)))]));
-        let (view, answers) = self.client().batch(owners.chunks(ADDRESSES_PER_SUM).map(call).collect()).await?;
-        self.ensure_same_network(&view)?;
-        if answers.iter().any(Answer::is_refused) {
-            return self.survey_singly(owners).await;
-        }
-        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
-        for (answer, part) in answers.into_iter().zip(owners.chunks(ADDRESSES_PER_SUM)) {
-            let sum: BalanceSum = answer.parse()?;
-            if sum.spendable.len() != part.len() || sum.used > part.len() {
-                return Err(RpcFailure::Answer { method, what: "an address" });
-            }
-            if sum.used > 0 {
-                survey.used = survey.spendable.len() + sum.used;
-            }
-            survey.balance = survey.balance.plus(sum.total);
-            survey.spendable.extend(sum.spendable.iter().map(|amount| amount.units()));
-        }
-        Ok(survey)
-    }
-
-    /// Asks a node that lacks `sumbalances`.
-    async fn survey_singly(&self, owners: &[Owner]) -> Result<Survey, RpcFailure> {
-        let call = |owner| ("getbalance", json!([self.address(owner)]));
-        let (view, answers) = self.client().batch(owners.iter().map(call).collect()).await?;
-        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
-        for answer in answers {
-            let balance: api::Balance = answer.parse()?;
-            survey.balance = survey.balance.plus(balance);
-            survey.spendable.push(balance.spendable.units());
-            if balance != api::Balance::default() {
-                survey.used = survey.spendable.len();
-            }
-        }
-        // Emptied addresses follow the last funded one closely, or hold no money to find.
-        while owners.len() > 1 && survey.used < owners.len() {
-            let call = |owner| ("getaddresshistory", json!([self.address(owner), 1]));
-            let calls: Vec<Call> = owners.iter().skip(survey.used).take(GAP).map(call).collect();
-            let start = survey.used;
-            for (count, answer) in (1..).zip(self.client().batch(calls).await?.1) {
-                let history: History = answer.parse()?;
-                if !history.pool.is_empty() || !history.transactions.is_empty() {
-                    survey.used = start + count;
-                }
-            }
-            if survey.used == start {
-                break;
-            }
-        }
-        Ok(survey)
+        self.client().survey(&self.addresses(owners), |view| self.ensure_same_network(view)).await
     }
 
     /// Returns the addresses that a wallet has in use, and their money.

@@ -3,26 +3,17 @@
 //! A refusal proves nothing, since the node may have passed the transaction on. Only a receipt
 //! ends the doubt: that of the transaction, or that of another one that spent its coins.
 
-use crate::account::{raised_ceiling, submit_with};
-use crate::chain::{BAD_PARAMETER, Presence};
-use crate::client::LAG_WAIT;
-use crate::error::missing;
 use crate::history::{Extent, Query, payers};
 use crate::host::Stopwatch;
-use crate::text::printable;
-use crate::{Chain, Error, RpcFailure};
+use crate::rpc::{LAG_WAIT, Obstacle, Presence, Refusal, Sent};
+use crate::{Chain, Error};
 use futures::future::{Either, select};
-use serde_json::{Value, json};
 use std::time::Duration;
-use timecoin_api::FinalityWithReceipt;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
-/// JSON-RPC's error code for an unknown method.
-const METHOD_NOT_FOUND: i32 = -32_601;
 /// Longest wait for finality before the transaction is sent again. The node may have lost it.
 const RESEND_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay after a try that ended early.
@@ -37,9 +28,6 @@ const NOTICE_AFTER: Duration = Duration::from_secs(1);
 const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of a payer's latest transactions that are searched for the spender of a coin.
 const SEARCHED_MAX: usize = 1_000;
-/// Reasons of refusals that time alone can cure.
-const TEMPORARY: [&str; 8] =
-    ["busy", "pool-full", "syncing", "stopping", "restarting", "chain-too-long", "too-many-conflicts", "committed"];
 /// Memo of a transaction that cancels a payment.
 pub(crate) const CANCEL_MEMO: &[u8] = b"cancel";
 
@@ -156,54 +144,52 @@ impl Chain {
         let mut cause = None;
         loop {
             let slice = (!wait.is_zero()).then(|| wait.saturating_sub(watch.elapsed()).min(RESEND_INTERVAL));
-            let answer = self.offer(transaction, max_fee, slice, &mut state.was_accepted).await;
+            let answer = self.client().send_and_wait(transaction, max_fee, slice, &mut state.was_accepted).await;
             let turn = self.client().turn();
-            let (reason, details) = match answer {
-                Ok(None) => return Some(paid(None, None)),
-                Ok(Some(FinalityWithReceipt { finality, receipt, .. })) => match &finality.status.reason_text {
-                    Some(text) => (printable(text), json!(finality.status)),
-                    None => match self.check(txid, &receipt.flatten().unwrap_or_default()).await {
-                        Ok((_, proven)) => return Some(paid(Some(proven), finality.times.finality_ms)),
-                        Err(error) => (error.to_string(), Value::Null),
-                    },
+            let Obstacle { text, name, refusal, conflict } = match answer {
+                Ok(Sent::Accepted) => return Some(paid(None, None)),
+                Ok(Sent::Final { receipt, finality_ms }) => match self.check(txid, &receipt).await {
+                    Ok((_, proven)) => return Some(paid(Some(proven), finality_ms)),
+                    Err(error) => Obstacle::other(error.to_string()),
                 },
-                Err(RpcFailure::Refused(rejection)) => {
-                    // Behind a gateway, this node may not know a coin yet, or the next one may not know its spender.
-                    let may_lag =
-                        matches!(rejection.reason(), "missing-input" | "spent-by-final") && watch.elapsed() < LAG_WAIT;
-                    let is_temporary = state.was_accepted || may_lag || TEMPORARY.contains(&rejection.reason());
-                    refusals += usize::from(!is_temporary);
-                    let blocks = rejection.missing_below().map(|below| missing(below, rejection.last_gap().as_ref()));
-                    let lack = blocks.map(|blocks| format!(", and the node lacks {blocks}"));
-                    (format!("{rejection}{}", lack.unwrap_or_default()), rejection.data)
-                }
-                Err(failure) => (failure.to_string(), Value::Null),
+                Err(obstacle) => obstacle,
             };
-            state.reason = reason;
+            let is_temporary = match refusal {
+                None | Some(Refusal::Busy { .. } | Refusal::Temporary) => true,
+                // Behind a gateway, this node may not know a coin yet, or the next one may not know its spender.
+                Some(Refusal::MissingInput | Refusal::SpentByFinal) => watch.elapsed() < LAG_WAIT,
+                Some(_) => false,
+            };
+            refusals += usize::from(!is_temporary && !state.was_accepted);
+            state.reason = text;
             if let Some(paid) = self.winner(attempts).await {
                 return Some(Settled::Paid(Paid { earlier: paid.txid != txid, ..paid }));
             }
-            if let Some(other) = self.other_spender(attempts, &details).await {
+            let spender = match refusal {
+                // A node names the spender only until that is in a block.
+                Some(Refusal::MissingInput) => self.spender_in_history(attempts).await,
+                _ => self.spender_among(conflict.as_slice(), attempts).await,
+            };
+            if let Some(other) = spender {
                 return Some(Settled::Defeated(other));
             }
-            let refusal = details.get("reason").and_then(Value::as_str).unwrap_or_default();
-            if refusal == "timeout"
-                && let Some((kind, text)) = self.cause_of_delay(txid).await
+            let is_busy = matches!(refusal, Some(Refusal::Busy { .. }));
+            if matches!(refusal, Some(Refusal::Timeout { .. }))
+                && let Some((kind, text)) = self.client().cause_of_delay(txid).await
             {
                 if cause.replace(kind.clone()) != Some(kind) && watch.elapsed() < wait {
                     self.host().notify(&format!("waiting: {text}"));
                 }
                 state.reason = format!("not final yet: {text}");
-            } else if refusal != "busy"
+            } else if !is_busy
                 && (NOTICE_AFTER..wait).contains(&watch.elapsed())
-                && cause.replace(refusal.to_owned()).as_deref() != Some(refusal)
+                && cause.replace(name.clone()) != Some(name)
             {
                 self.host().notify(&format!("waiting: {}", state.reason));
             }
-            let is_busy = refusal == "busy";
             let time_limit = match refusal {
-                "busy" if wait.is_zero() => BUSY_TIMEOUT,
-                "missing-input" if wait.is_zero() => LAG_WAIT,
+                Some(Refusal::Busy { .. }) if wait.is_zero() => BUSY_TIMEOUT,
+                Some(Refusal::MissingInput) if wait.is_zero() => LAG_WAIT,
                 _ => wait,
             };
             if refusals >= self.client().node_count() || watch.elapsed() >= time_limit {
@@ -216,69 +202,14 @@ impl Chain {
             if has_tried_all && busy_answers == self.client().node_count() {
                 self.host().notify("the node is busy; trying again");
             }
-            let asked = details.get("retry_after").and_then(Value::as_u64).filter(|_| has_tried_all);
-            let delay = Duration::from_secs(asked.unwrap_or_default()).min(time_limit.saturating_sub(watch.elapsed()));
+            let delay = match refusal {
+                Some(Refusal::Busy { retry_after }) if has_tried_all => {
+                    retry_after.min(time_limit.saturating_sub(watch.elapsed()))
+                }
+                _ => RETRY_DELAY,
+            };
             self.host().sleep(delay.clamp(RETRY_DELAY, BUSY_DELAY_MAX)).await;
         }
-    }
-
-    /// Returns the node's main reason why a payment is not final: a word for programs, and a text with the remedy.
-    async fn cause_of_delay(&self, txid: Txid) -> Option<(String, String)> {
-        let explanation = self.client().call("explaintransaction", json!([txid])).await.ok()?;
-        // The advice for a rejected payment is to build another, which only a proof makes safe.
-        if explanation.get("status")? == "rejected" {
-            return None;
-        }
-        let field = |name| explanation.pointer("/causes/0")?.get(name)?.as_str().map(printable);
-        let (kind, text, hint) = (field("reason")?, field("text")?, field("hint")?);
-        // A second attempt with a higher fee would be a double spend, which may itself have to wait for a block.
-        let fee = if kind == "fee" { ". A sent payment keeps its fee, and the next block makes room" } else { "" };
-        Some((kind, format!("{text} ({hint}){fee}")))
-    }
-
-    /// Hands a transaction to a node. Returns its status after at most `wait`, if that is given.
-    async fn offer(
-        &self,
-        transaction: &Transaction,
-        max_fee: Option<Amount>,
-        wait: Option<Duration>,
-        was_accepted: &mut bool,
-    ) -> Result<Option<FinalityWithReceipt>, RpcFailure> {
-        if let Some(wait) = wait {
-            let hex = hex::encode(encode(transaction));
-            let ceiling = raised_ceiling(transaction, max_fee);
-            let mut answer =
-                self.client().ask("sendandwait", json!([hex, wait.as_millis(), ceiling, null, true])).await;
-            if matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == BAD_PARAMETER) {
-                answer = self.client().ask("sendandwait", json!([hex, wait.as_millis(), ceiling])).await;
-            }
-            match answer {
-                // Nodes up to 0.2.0 need two calls.
-                Err(RpcFailure::Refused(rejection)) if rejection.code == METHOD_NOT_FOUND => {}
-                answer => {
-                    // A node whose disk hangs times out before it has admitted the transaction.
-                    let is_pending = matches!(&answer, Err(RpcFailure::Refused(why))
-                        if why.reason() == "timeout" && why.data.get("status").is_none_or(|status| status != "unknown"));
-                    *was_accepted |= answer.is_ok() || is_pending;
-                    return answer.map(Some);
-                }
-            }
-        }
-        submit_with(self.client(), transaction, max_fee).await?;
-        *was_accepted = true;
-        let Some(wait) = wait else { return Ok(None) };
-        let params = json!([transaction.txid(), wait.as_millis(), true]);
-        self.client().ask("waittransactionfinality", params).await.map(Some)
-    }
-
-    /// Returns a final transaction that rules out all attempts. `details` are those of a refusal.
-    async fn other_spender(&self, attempts: &[Transaction], details: &Value) -> Option<TransactionBody> {
-        let suspect = details.get("conflict").and_then(|txid| txid.as_str()?.parse().ok());
-        // A node names the spender only until that is in a block.
-        if details.get("reason")? == "missing-input" {
-            return self.spender_in_history(attempts).await;
-        }
-        self.spender_among(suspect.as_slice(), attempts).await
     }
 
     /// Searches the payers' latest transactions for a final one that rules out all attempts.

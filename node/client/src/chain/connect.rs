@@ -1,11 +1,11 @@
 //! Connects to a network, and remembers it for the next time.
 
-use super::{Chain, decoded, from_hex};
+use super::Chain;
 use crate::account::Network;
-use crate::client::View;
 use crate::history::Cutoffs;
 use crate::host::Host;
 use crate::networks::is_disposable;
+use crate::rpc::{Refusal, View, from_hex};
 use crate::{Client, Error, RpcFailure};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -66,16 +66,13 @@ impl Trust {
 
 /// Asks a node for its state, and for its genesis description unless that is `known`.
 async fn greet(client: &Client, known: Option<&Genesis>) -> Result<(View, Genesis), RpcFailure> {
-    let method = "getblockheader";
     if let Some(known) = known {
-        let (view, _) = client.batch(Vec::new()).await?;
+        let view = client.view().await?;
         if view.info.genesis_hash == known.hash() {
             return Ok((view, known.clone()));
         }
     }
-    let (view, mut answers) = client.batch(vec![(method, json!([0, false]))]).await?;
-    let text: String = answers.pop().ok_or(RpcFailure::Answer { method, what: "the description" })?.parse()?;
-    Ok((view, decoded(method, &text)?))
+    client.genesis().await
 }
 
 /// Turns from a node that is not current to one of the same network that is, and returns its state.
@@ -87,7 +84,7 @@ async fn prefer_current(client: &Client, view: View) -> View {
     let first = client.node();
     for _ in 1..client.node_count() {
         client.leave(client.turn());
-        if let Ok((next, _)) = client.batch(Vec::new()).await
+        if let Ok(next) = client.view().await
             && next.info.genesis_hash == view.info.genesis_hash
             && !next.info.initialblockdownload
         {
@@ -189,8 +186,7 @@ impl Chain {
     async fn apply_checkpoint(&mut self) -> Result<(), Error> {
         let newest = self.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height);
         let Some(&checkpoint) = newest.filter(|checkpoint| checkpoint.height > Height(0)) else { return Ok(()) };
-        let answer = self.client.answer_expecting("getheaders", json!([checkpoint.height, 1])).await?;
-        let entry = self.client.require(checkpoint, answer).map_err(|why| self.unproven(why))?;
+        let entry = self.client.require(checkpoint).await?;
         // A recent checkpoint overrules the memory, which may stem from a lie at first use.
         let is_recent = checkpoint.time_ms.saturating_add(trust_period_ms(&self.genesis.params)) >= self.now_ms();
         let Some(entry) = entry.filter(|_| is_recent || checkpoint.height > self.trusted().height) else {
@@ -202,7 +198,7 @@ impl Chain {
                 self.remember(&signed).await
             }
             // The node has shown the block, but the next one, which leads to its validators, may lie in a gap.
-            Err(Error::Rpc(RpcFailure::Refused(why))) if why.reason() == "unknown-block" => Ok(()),
+            Err(Error::Rpc(failure)) if failure.is(Refusal::MissingBlock) => Ok(()),
             Err(Error::Rpc(RpcFailure::Refused(why))) => Err(self.unproven(why.message)),
             Err(error) => Err(error),
         }

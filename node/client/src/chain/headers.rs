@@ -9,12 +9,11 @@
 //!
 //! The node only suggests headers. Each one is checked against the set before it.
 
-use super::{Chain, decoded, locked};
+use super::{Chain, locked};
 use crate::host::Stopwatch;
+use crate::rpc::CommittedHeader;
 use crate::{Error, RpcFailure};
-use serde_json::json;
 use std::time::Duration;
-use timecoin_api as api;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::Header;
 use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustError, TrustedSet};
@@ -152,19 +151,8 @@ impl Chain {
 
     /// Checks the next piece of the node's path to `goal`. Returns the last header that it proves, if any.
     async fn follow_piece(&self, mut trusted: TrustedSet, goal: Height) -> Result<Option<SignedHeader>, Error> {
-        let method = "getheaderpath";
-        let piece: Vec<api::SignedHeader> = match self.client.ask_expecting(method, json!([trusted.height, goal])).await
-        {
-            Err(RpcFailure::Refused(_)) => return Ok(None),
-            answer => answer?,
-        };
         let mut end = None;
-        for entry in piece {
-            let signed = SignedHeader {
-                header: decoded(method, &entry.header)?,
-                commit: decoded(method, &entry.commit)?,
-                next_validators: decoded(method, &entry.next_validators.unwrap_or_default())?,
-            };
+        for signed in self.client.header_path(trusted.height, goal).await? {
             trusted = match self.pass(&trusted, &signed) {
                 // A pruned node does not know the trusted set, so it may suggest a header in vain.
                 Err(error) if is_too_far(error) => continue,
@@ -206,13 +194,12 @@ impl Chain {
 
     /// Proves an old header by the parent hashes that lead down to it from a trusted one (T-6).
     async fn confirm_ancestor(&self, old: &Header, latest: &Header) -> Result<(), Error> {
-        let (method, broken) = ("getheaders", || self.unproven("its block is not on the trusted chain"));
+        let broken = || self.unproven("its block is not on the trusted chain");
         let (mut height, mut hash) = (old.height.0, old.hash());
         while height < latest.height.0 {
             let count = HEADERS_PER_CALL.min(latest.height.0 - height);
-            let page: Vec<api::SignedHeader> = self.client.ask_expecting(method, json!([height + 1, count])).await?;
-            for entry in Some(page).filter(|page| !page.is_empty()).ok_or_else(broken)? {
-                let header: Header = decoded(method, &entry.header)?;
+            let page = self.client.headers(Height(height + 1), count).await?;
+            for CommittedHeader { header, .. } in Some(page).filter(|page| !page.is_empty()).ok_or_else(broken)? {
                 if header.parent != hash {
                     return Err(broken());
                 }
@@ -229,26 +216,21 @@ impl Chain {
 
     /// Fetches a header with its commit and validators. Signatures are not checked.
     pub(super) async fn header(&self, height: Height) -> Result<SignedHeader, Error> {
-        let [entry]: [api::SignedHeader; 1] = self.client.ask_expecting("getheaders", json!([height, 1])).await?;
-        self.with_validators(height, entry).await
+        self.with_validators(height, self.client.header(height).await?).await
     }
 
-    /// Decodes a node's header of `height`, and fetches the validators that it names unless they are known.
-    pub(super) async fn with_validators(
-        &self,
-        height: Height,
-        entry: api::SignedHeader,
-    ) -> Result<SignedHeader, Error> {
-        let header: Header = decoded("getheaders", &entry.header)?;
+    /// Completes a node's header of `height` with the validators that it names, which are fetched unless they are known.
+    pub(super) async fn with_validators(&self, height: Height, entry: CommittedHeader) -> Result<SignedHeader, Error> {
+        let commit = entry.commit()?;
+        let header = entry.header;
         if header.height != height {
             return Err(self.unproven("it sent another header"));
         }
         let mut next_validators = self.trusted().validators;
         if next_validators.hash() != header.next_validators {
-            let set: api::Validators = self.client.ask_expecting("getvalidators", json!([height.next()])).await?;
-            next_validators = decoded("getvalidators", &set.hex)?;
+            next_validators = self.client.validator_set(height.next()).await?;
         }
-        Ok(SignedHeader { header, commit: decoded("getheaders", &entry.commit)?, next_validators })
+        Ok(SignedHeader { header, commit, next_validators })
     }
 
     /// Trusts the validators that a proven header names, if it is the newest one.

@@ -14,27 +14,22 @@ mod receipts;
 
 pub(crate) use connect::TRUST_FILE;
 pub use connect::Trust;
-pub(crate) use receipts::BAD_PARAMETER;
 
 use crate::account::{Network, network};
-use crate::client::{Answer, View};
 use crate::history::Cutoffs;
 use crate::host::Host;
+use crate::rpc::{Presence, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Address, Client, Error, RpcFailure};
-use serde_json::{Value, json};
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
-use timecoin_protocol::codec::{Decode, Encode, decode_file};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::{Proven, Receipt};
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet};
 
-/// Size of the largest record, in bytes. A genesis description is shorter than its file, which nodes limit to this.
-const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Age of its last block, beyond four block intervals, from which a node lags. It allows for clocks
 /// that differ.
 const LAG_MS_MAX: u64 = 120_000;
@@ -44,15 +39,6 @@ pub(crate) const REPLACED: &str = "it is on another network";
 
 /// A final transaction, and the facts of its proof.
 pub(crate) type Final = (TransactionBody, Proven);
-
-/// The caller's reason to think that nodes have a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Presence {
-    /// A node has listed it, or the user has named it. A node that lacks it probably lags, so the call is repeated.
-    Expected,
-    /// It may well be unknown, and that answer rules nothing out.
-    Possible,
-}
 
 /// A receipt that was checked on this machine.
 #[derive(Clone, Debug)]
@@ -85,16 +71,6 @@ pub struct Chain {
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Decodes canonical bytes in hexadecimal.
-pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
-    decode_file(&hex::decode(text).ok()?, RECORD_BYTES_MAX).ok()
-}
-
-/// Decodes canonical bytes in the answer to `method`.
-fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T, RpcFailure> {
-    from_hex(hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
 }
 
 impl Chain {
@@ -142,6 +118,10 @@ impl Chain {
         address_text(owner, self.network.kind)
     }
 
+    pub(crate) fn addresses(&self, owners: &[Owner]) -> Vec<String> {
+        owners.iter().map(|owner| self.address(owner)).collect()
+    }
+
     /// Returns the owner of a parsed address.
     ///
     /// # Errors
@@ -150,28 +130,9 @@ impl Chain {
         Address::from(address).on(self.network.kind)
     }
 
-    /// Calls a method for each transaction, in one batch.
-    async fn ask_about(
-        &self,
-        method: &'static str,
-        txids: &[Txid],
-        presence: Presence,
-        params: &(dyn Fn(&Txid) -> Value + Sync),
-    ) -> Result<Vec<Answer>, RpcFailure> {
-        if txids.is_empty() {
-            return Ok(Vec::new());
-        }
-        let calls = Vec::from_iter(txids.iter().map(|txid| (method, params(txid))));
-        let (_, mut answers) = self.client.batch(calls.clone()).await?;
-        if presence == Presence::Expected {
-            self.client.repeat_unknown(&calls, &mut answers).await?;
-        }
-        Ok(answers)
-    }
-
     /// Returns the content of a transaction, which its txid authenticates. It need not be final.
     pub(crate) async fn body(&self, txid: Txid) -> Result<TransactionBody, Error> {
-        self.parse_body(txid, self.client.ask_expecting("getrawtransaction", json!([txid])).await?)
+        self.checked_body(txid, &self.client.transaction(txid).await?)
     }
 
     /// Asks for the contents of several transactions at once. Returns them in order.
@@ -180,12 +141,11 @@ impl Chain {
         txids: &[Txid],
         presence: Presence,
     ) -> Result<Vec<Result<TransactionBody, Error>>, Error> {
-        let answers = self.ask_about("getrawtransaction", txids, presence, &|txid| json!([txid, false])).await?;
-        Ok(txids.iter().zip(answers).map(|(txid, answer)| self.parse_body(*txid, answer.parse()?)).collect())
+        let answers = self.client.transactions(txids, presence).await?;
+        Ok(txids.iter().zip(answers).map(|(txid, answer)| self.checked_body(*txid, &answer?)).collect())
     }
 
-    fn parse_body(&self, txid: Txid, hex: String) -> Result<TransactionBody, Error> {
-        let found: Transaction = decoded("getrawtransaction", &hex)?;
+    fn checked_body(&self, txid: Txid, found: &Transaction) -> Result<TransactionBody, Error> {
         if found.txid() != txid {
             return Err(self.unproven(format!("it sent another transaction than {txid}")));
         }
@@ -207,9 +167,7 @@ impl Chain {
             return Ok(());
         }
         // Every block has a coinbase, and its receipt leads over blocks that the node has pruned.
-        let block: Value = self.client.ask_expecting("getblock", json!([height, 1])).await?;
-        let coinbase = block.pointer("/tx/0").and_then(crate::json::read);
-        self.prove(coinbase.ok_or(RpcFailure::Answer { method: "getblock", what: "the coinbase" })?).await?;
+        self.prove(self.client.coinbase(height).await?).await?;
         if height <= self.trusted().height.0 {
             Ok(())
         } else {

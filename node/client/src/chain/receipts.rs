@@ -1,21 +1,14 @@
 //! Fetches and checks receipts: short ones for this client, and whole ones for others (`SPEC.md` T-7).
 
-use super::{Chain, Final, Presence, Proof, locked};
+use super::{Chain, Final, Proof, locked};
 use crate::account::network;
-use crate::client::Answer;
+use crate::rpc::{Each, Presence, Refusal};
 use crate::{Error, RpcFailure};
-use serde_json::{Value, json};
 use std::sync::Arc;
-use timecoin_api as api;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::{Link, Proven, Receipt};
 use timecoin_protocol::trust::{Checkpoint, SignedHeader};
-
-/// Reason with which nodes up to 0.4.0 refuse later parameters, such as `short`, before they do anything else.
-pub(crate) const BAD_PARAMETER: &str = "bad-parameter";
-/// Reason with which a node refuses a receipt that no reader would accept.
-const TOO_LONG: &str = "too-long";
 
 impl Chain {
     /// Fetches and checks a receipt that can be handed to others. It begins at the block of height
@@ -25,7 +18,7 @@ impl Chain {
     /// # Errors
     /// The node has no receipt, or [`Error::Unproven`] if its receipt does not prove this payment.
     pub async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<Proof, Error> {
-        let answer = self.client.ask_expecting("getreceipt", json!([txid, false, checkpoint])).await;
+        let answer = self.client.receipt(txid, checkpoint).await;
         self.proof_for_others(txid, answer, checkpoint).await
     }
 
@@ -34,11 +27,11 @@ impl Chain {
         &self,
         txids: &[Txid],
         checkpoint: Option<u64>,
-    ) -> Result<Vec<Answer>, RpcFailure> {
+    ) -> Result<Each<String>, RpcFailure> {
         if self.is_anchored(checkpoint) {
-            self.ask_about("getreceipt", txids, Presence::Expected, &|txid| json!([txid, false, checkpoint])).await
+            self.client.receipts(txids, checkpoint).await
         } else {
-            self.short_receipts(txids, Presence::Expected).await
+            self.client.short_receipts(txids, Presence::Expected).await
         }
     }
 
@@ -47,13 +40,13 @@ impl Chain {
     pub(crate) async fn finish_receipt(
         &self,
         txid: Txid,
-        answer: Answer,
+        answer: Result<String, RpcFailure>,
         checkpoint: Option<u64>,
     ) -> Result<Proof, Error> {
         if self.is_anchored(checkpoint) {
-            return self.proof_for_others(txid, answer.parse(), checkpoint).await;
+            return self.proof_for_others(txid, answer, checkpoint).await;
         }
-        let (short, proven) = self.check_answer(txid, answer.parse(), &mut None).await?;
+        let (short, proven) = self.check_answer(txid, answer, &mut None).await?;
         match self.with_issued_path(short) {
             Some(receipt) => Ok(Proof { receipt, proven, checkpoint: None }),
             None => self.receipt(txid, checkpoint).await,
@@ -69,7 +62,7 @@ impl Chain {
     async fn proof_for_others(
         &self,
         txid: Txid,
-        answer: Result<api::Receipt, RpcFailure>,
+        answer: Result<String, RpcFailure>,
         mut checkpoint: Option<u64>,
     ) -> Result<Proof, Error> {
         let (mut receipt, proven) = self.check_answer(txid, answer, &mut checkpoint).await?;
@@ -103,8 +96,7 @@ impl Chain {
 
     /// Returns a payment once its finality is proven.
     pub(crate) async fn prove(&self, txid: Txid) -> Result<Final, Error> {
-        let missing = RpcFailure::Answer { method: "getreceipt", what: "the receipt" };
-        self.prove_all(&[txid], Presence::Expected).await?.pop().ok_or(missing)?
+        self.prove_all(&[txid], Presence::Expected).await?.pop().ok_or(RpcFailure::NO_RECEIPT)?
     }
 
     /// Asks for the proofs of several payments at once. Returns them in order.
@@ -114,38 +106,28 @@ impl Chain {
         presence: Presence,
     ) -> Result<Vec<Result<Final, Error>>, Error> {
         let mut proofs = Vec::new();
-        for (txid, answer) in txids.iter().zip(self.short_receipts(txids, presence).await?) {
-            let checked = self.check_answer(*txid, answer.parse(), &mut None).await;
+        for (txid, answer) in txids.iter().zip(self.client.short_receipts(txids, presence).await?) {
+            let checked = self.check_answer(*txid, answer, &mut None).await;
             proofs.push(checked.map(|(receipt, proven)| (receipt.payment, proven)));
         }
         Ok(proofs)
     }
 
-    /// Asks for short receipts, or for whole ones if the node has no others.
-    async fn short_receipts(&self, txids: &[Txid], presence: Presence) -> Result<Vec<Answer>, RpcFailure> {
-        let answers = self.ask_about("getreceipt", txids, presence, &|txid| json!([txid, false, null, true])).await?;
-        if answers.iter().any(|answer| answer.is_refused_as(BAD_PARAMETER)) {
-            return self.ask_about("getreceipt", txids, presence, &|txid| json!([txid, false])).await;
-        }
-        Ok(answers)
-    }
-
-    /// Checks an answer to `getreceipt`. A receipt that was too long is asked for again from its own block, which every
+    /// Checks a node's receipt. One that was too long is asked for again from its own block, which every
     /// release can do, and `checkpoint` is set to that.
     async fn check_answer(
         &self,
         txid: Txid,
-        mut answer: Result<api::Receipt, RpcFailure>,
+        mut answer: Result<String, RpcFailure>,
         checkpoint: &mut Option<u64>,
     ) -> Result<(Receipt, Proven), Error> {
-        if matches!(&answer, Err(RpcFailure::Refused(why)) if why.reason() == TOO_LONG) {
+        if answer.as_ref().is_err_and(|failure| failure.is(Refusal::TooLong)) {
             // The tip is read first. A payment that is in no block after that will be in a later one.
             let tip = network(&self.client).await?.blocks;
-            let status: Value = self.client.ask_expecting("gettransactionfinality", json!([txid])).await?;
-            *checkpoint = Some(status.get("height").and_then(Value::as_u64).unwrap_or(tip));
-            answer = self.client.ask_expecting("getreceipt", json!([txid, false, checkpoint])).await;
+            *checkpoint = Some(self.client.height_of(txid).await?.unwrap_or(tip));
+            answer = self.client.receipt(txid, *checkpoint).await;
         }
-        self.check(txid, &answer?.receipt).await
+        self.check(txid, &answer?).await
     }
 
     /// Checks the text of a receipt, wherever its path begins. Usually only its last header has to be verified.

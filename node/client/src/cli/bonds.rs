@@ -11,7 +11,7 @@ use super::draft_file::DraftFile;
 use super::node_args::NodeArgs;
 use super::paying::{FeeArgs, Printer, amount};
 use super::source::WalletSource;
-use crate::account::{chain_info, fee_rate, limits};
+use crate::account::{fee_rate, limits};
 use crate::cli::output::Output;
 use crate::exit::Exit;
 use crate::wallet::{BuildError, check_fee, fee_limit, format_time, read_address, read_key, unsigned, withdrawal};
@@ -143,7 +143,7 @@ impl UnbondArgs {
         let (chain, FeeArgs { max_fee, wait, .. }) = (wallet.chain(), &self.fee);
         let to = to.map(|address| chain.owner(address)).transpose()?;
         let rate = self.fee.fee_rate.unwrap_or(fee_rate(chain.client()).await?);
-        let limits = limits(&chain_info(chain.client()).await?);
+        let limits = limits(&chain.client().chain_info().await?);
         let mut holdings = Vec::new();
         for owner in wallet.owners().await? {
             let key = wallet.public_key(&owner).ok_or(BuildError::KeyMissing(owner))?;

@@ -2,7 +2,7 @@
 
 use super::definition::Definition;
 use super::output::Output;
-use crate::client::{CALL_TIMEOUT, UNCHECKED};
+use crate::rpc::{CALL_TIMEOUT, UNCHECKED};
 use crate::text::{clean_path, clean_text};
 use crate::{Client, Error, Trust};
 use clap::Args;

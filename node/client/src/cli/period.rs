@@ -3,9 +3,9 @@
 //! A period includes its start and excludes its end, and a payment has the date of its block. Block times rise (B-5),
 //! so once a block has passed the end, the period can never change.
 
-use crate::client::LAG_WAIT;
 use crate::history::{Entry, Extent, Query, date};
 use crate::host::Stopwatch;
+use crate::rpc::LAG_WAIT;
 use crate::text::clean_text;
 use crate::{Chain, Error};
 use clap::Args;
@@ -138,7 +138,7 @@ async fn await_block(chain: &Chain, time_ms: u64) -> Result<(u64, u64), Error> {
     let time_limit = Duration::from_millis(chain.block_delay_ms()).saturating_add(LAG_WAIT);
     let mut is_told = false;
     loop {
-        let (view, _) = chain.client().batch(Vec::new()).await?;
+        let view = chain.client().view().await?;
         if view.info.time_ms >= time_ms {
             return Ok((view.info.blocks.0, view.info.time_ms));
         }

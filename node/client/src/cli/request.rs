@@ -49,7 +49,7 @@ async fn has_expired(invoice: &Invoice, node: &NodeArgs, output: Output) -> bool
         return false;
     }
     let Ok(client) = node.client(output) else { return true };
-    let _ = tokio::time::timeout(DATING_WAIT, client.batch(Vec::new())).await;
+    let _ = tokio::time::timeout(DATING_WAIT, client.view()).await;
     client.network_time_ms() > invoice.deadline_ms()
 }
 

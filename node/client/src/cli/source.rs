@@ -269,7 +269,7 @@ async fn warn_if_not_current(chain: &Chain, output: Output) {
     if !network.is_behind || output.json {
         return;
     }
-    let warnings = chain.client().batch(Vec::new()).await.map(|(view, _)| view.info.warnings).unwrap_or_default();
+    let warnings = chain.client().view().await.map(|view| view.info.warnings).unwrap_or_default();
     let failed = |check: &str| warnings.iter().find_map(|warning| warning.strip_prefix(check));
     let cause = match failed("sync: ") {
         Some(state) if state.starts_with("stuck") || state.starts_with("holding") => {

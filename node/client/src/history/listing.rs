@@ -8,25 +8,19 @@
 //! Nodes up to 0.4.0 name no tip, so their lists count as complete only well below the height from a separate call.
 
 use super::{Entry, Extent};
-use crate::chain::BAD_PARAMETER;
-use crate::client::{Backoff, Call, View};
+use crate::rpc::{Backoff, Dialect, PageRequest, Tip, View};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Chain, Error, RpcFailure};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use crate::{Chain, Error};
 use std::cmp::Reverse;
-use timecoin_api::{self as api, History, HistoryEntry, Position};
+use timecoin_api::{History, HistoryEntry, Position};
 use timecoin_protocol::address::Owner;
-use timecoin_protocol::block::Header;
-use timecoin_protocol::hash::{GenesisHash, Txid};
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::validator::Height;
 
 /// Maximum number of transactions that one call asks for.
 const PAGE: usize = 1_000;
 /// Default size of the first page of a list that begins at a height. Each further one is ten times as large.
 const FIRST_PAGE: usize = 10;
-/// Maximum number of addresses in one call.
-const ADDRESSES_PER_CALL: usize = 100;
 /// Maximum number of epochs by which progress stays behind a node that names no tip. Nodes keep at least twice as many.
 const MARGIN_EPOCHS_MAX: u64 = 6;
 
@@ -62,28 +56,9 @@ pub(crate) struct Listing {
     known_from_ms: Option<u64>,
 }
 
-/// The last block of the state that a page was read from.
-#[derive(Clone, Copy, Debug, Deserialize)]
-pub(crate) struct Tip {
-    genesis_hash: GenesisHash,
-    pub(crate) height: u64,
-    time_ms: u64,
-    /// The money of the addresses after that block, with bonds.
-    pub(crate) total: Option<u64>,
-}
-
-/// The parameters of `getaddresshistory` that a node understands.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Dialect {
-    Tip,
-    Memo,
-    AddressList,
-    OneAddress,
-}
-
 /// The next page of some addresses.
 struct Cursor {
-    addresses: Value,
+    addresses: Vec<String>,
     before: Option<Position>,
     /// The last transaction of the page before, if this page has to repeat it.
     overlap: Option<Txid>,
@@ -91,20 +66,20 @@ struct Cursor {
 }
 
 impl Cursor {
-    fn call(&self, dialect: Dialect, query: &Query<'_>, limit: usize) -> Call {
+    fn request<'a>(&'a self, query: &Query<'a>, limit: usize) -> PageRequest<'a> {
         let mut before = self.before;
         if let Some(before) = before.as_mut().filter(|_| self.overlap.is_some()) {
             before.position = before.position.saturating_add(1);
         }
-        let memo = json!((!query.memo.is_empty()).then(|| hex::encode(query.memo)));
         let wants_total = query.wants_total && before.is_none();
-        let mut params = vec![self.addresses.clone(), json!(limit), json!(before)];
-        match dialect {
-            Dialect::Tip => params.extend([memo, json!(true), json!(wants_total), json!(query.pool_limit)]),
-            Dialect::Memo => params.push(memo),
-            Dialect::AddressList | Dialect::OneAddress => {}
+        PageRequest {
+            addresses: &self.addresses,
+            limit,
+            before,
+            memo: query.memo,
+            wants_total,
+            pool_limit: query.pool_limit,
         }
-        ("getaddresshistory", params.into())
     }
 
     /// Returns whether the node of a page has reached the block at which the page should begin.
@@ -158,29 +133,18 @@ impl<'a> Query<'a> {
 impl Chain {
     /// Returns the transactions that a node lists.
     pub(crate) async fn list(&self, query: Query<'_>) -> Result<Listing, Error> {
-        let mut dialect = Dialect::Tip;
+        let mut dialect = Dialect::default();
         loop {
-            match (self.list_in(dialect, query).await, dialect) {
-                (Err(Error::Rpc(RpcFailure::Refused(why))), Dialect::Tip) if why.reason() == BAD_PARAMETER => {
-                    dialect = if query.memo.is_empty() { Dialect::AddressList } else { Dialect::Memo };
-                }
-                (Err(Error::Rpc(RpcFailure::Refused(_))), Dialect::Memo) => dialect = Dialect::AddressList,
-                (Err(Error::Rpc(RpcFailure::Refused(_))), Dialect::AddressList) => dialect = Dialect::OneAddress,
-                (listing, _) => return listing,
+            match self.list_in(dialect, query).await {
+                Err(Error::Rpc(failure)) => dialect = dialect.after(&failure, query.memo).ok_or(failure)?,
+                listing => return listing,
             }
         }
     }
 
     async fn list_in(&self, dialect: Dialect, query: Query<'_>) -> Result<Listing, Error> {
-        let cursor = |owners: &[Owner]| {
-            let addresses = match owners {
-                [only] => json!(self.address(only)),
-                _ => owners.iter().map(|owner| self.address(owner)).collect(),
-            };
-            Cursor { addresses, before: None, overlap: None, found: 0 }
-        };
-        let group = if dialect == Dialect::OneAddress { 1 } else { ADDRESSES_PER_CALL };
-        let mut cursors: Vec<Cursor> = query.owners.chunks(group).map(cursor).collect();
+        let cursor = |owners| Cursor { addresses: self.addresses(owners), before: None, overlap: None, found: 0 };
+        let mut cursors: Vec<Cursor> = query.owners.chunks(dialect.addresses_max()).map(cursor).collect();
         let mut limit = match query.extent {
             _ if query.from > 0 => query.first_page,
             Extent { rewards: true, count, .. } => count.clamp(2, PAGE),
@@ -190,8 +154,8 @@ impl Chain {
         let mut tips = Vec::new();
         let mut backoff = Backoff::new(self.host());
         loop {
-            let calls = cursors.iter().map(|cursor| cursor.call(dialect, &query, limit));
-            let (view, answers) = self.client().batch(calls.collect()).await?;
+            let requests = cursors.iter().map(|cursor| cursor.request(&query, limit)).collect();
+            let (view, answers) = self.client().history_pages(dialect, requests).await?;
             self.ensure_same_network(&view)?;
             let mut sum = match listing.take() {
                 Some(sum) => Listing { view: sum.view.merge(view), ..sum },
@@ -199,8 +163,8 @@ impl Chain {
             };
             let mut lag = None;
             for (cursor, answer) in std::mem::take(&mut cursors).into_iter().zip(answers) {
-                let tip: Option<Tip> = answer.field("tip").filter(|_| !is_removed(Safeguard::OwnTip));
-                let page: History = answer.parse()?;
+                let (tip, page) = answer?;
+                let tip = tip.filter(|_| !is_removed(Safeguard::OwnTip));
                 let source = tip.into_iter().fold(sum.view.clone(), |view, tip| tip.view(view));
                 self.ensure_same_network(&source)?;
                 if !cursor.is_reached(&query, &page, tip) {
@@ -284,13 +248,15 @@ impl Chain {
     pub(crate) async fn ensure_complete(&self, listing: &Listing, from: u64, since_ms: u64) -> Result<(), Error> {
         let below = match listing.known_from {
             Some(height) => height,
-            None => self.known_from_of_release(&listing.view).await?,
+            None => self.client().known_from(&listing.view).await?,
         };
         if below <= from.max(1) || is_removed(Safeguard::MissingBlocks) {
             return Ok(());
         }
         let known_from_ms = match listing.known_from_ms {
-            None if since_ms > 0 => self.block_time_ms(below - 1).await.or(self.block_time_ms(below).await),
+            None if since_ms > 0 => {
+                self.client().block_time_ms(below - 1).await.or(self.client().block_time_ms(below).await)
+            }
             stated => stated,
         };
         if since_ms > 0 && known_from_ms.is_some_and(|time_ms| time_ms <= since_ms) {
@@ -298,32 +264,6 @@ impl Chain {
         }
         let View { url, info } = &listing.view;
         Err(Error::MissingBlocks { url: url.clone(), below, gap: info.gaps.last().cloned() })
-    }
-
-    /// Returns the height from which a node up to 0.2.0 knows all transactions. It may hold the
-    /// block of its snapshot without listing that block's payments.
-    async fn known_from_of_release(&self, view: &View) -> Result<u64, Error> {
-        let mut first = view.info.first_block.0;
-        // Version 0.1.0 does not name its first block.
-        if first == 0 && view.info.blocks.0 > 0 {
-            let (mut missing, mut present) = (0, view.info.blocks.0);
-            first = 1;
-            while present - missing > 1 {
-                match self.client().call("getblock", json!([first, 1])).await {
-                    Ok(_) => present = first,
-                    Err(RpcFailure::Refused(_)) => missing = first,
-                    Err(failure) => return Err(failure.into()),
-                }
-                first = missing.midpoint(present);
-            }
-            first = present;
-        }
-        Ok(if first > 1 { first.saturating_add(1) } else { 1 })
-    }
-
-    async fn block_time_ms(&self, height: u64) -> Option<u64> {
-        let [entry]: [api::SignedHeader; 1] = self.client().ask("getheaders", json!([height, 1])).await.ok()?;
-        crate::chain::from_hex(&entry.header).map(|header: Header| header.time_ms)
     }
 }
 

@@ -15,9 +15,8 @@ pub(crate) use cutoff::{CLOCK_SLACK_MS, Cutoff, Cutoffs};
 pub(crate) use listing::{Listing, Query};
 pub(crate) use sightings::{Sighting, Sightings};
 
-use crate::account::chain_info;
-use crate::chain::{Final, Presence};
-use crate::client::Backoff;
+use crate::chain::Final;
+use crate::rpc::{Backoff, Presence};
 use crate::{Chain, Error};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
@@ -265,7 +264,7 @@ impl Chain {
     /// # Errors
     /// The node does not answer.
     pub async fn first_block(&self) -> Result<u64, Error> {
-        Ok(chain_info(self.client()).await?.first_block.0)
+        Ok(self.client().chain_info().await?.first_block.0)
     }
 
     /// Replaces the node's claims in an entry by the facts of the transaction.

@@ -1,7 +1,7 @@
 //! Finds the payments with one memo among listed transactions, and proves them.
 
 use super::Entry;
-use crate::chain::Presence;
+use crate::rpc::Presence;
 use crate::{Chain, Error};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

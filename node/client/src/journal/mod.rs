@@ -20,10 +20,10 @@ mod record;
 pub(crate) use record::Record;
 pub use record::Stage;
 
-use crate::chain::from_hex;
 use crate::error::PAID_CONTENT;
 use crate::host::{CLAIM_INTERVAL, Claim, Host, Stopwatch};
 use crate::order::digest;
+use crate::rpc::from_hex;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Client, Error, Paid};
 use serde::{Deserialize, Serialize};

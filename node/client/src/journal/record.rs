@@ -5,9 +5,9 @@
 //! acted on, and is ignored. The file is created atomically with its first attempt, so one without
 //! any is damaged. Records of versions up to 0.2.0 have only attempts, and may be empty.
 
-use crate::chain::from_hex;
 use crate::host::Claim;
 use crate::order::Kind;
+use crate::rpc::from_hex;
 use crate::{Error, Order, Paid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;

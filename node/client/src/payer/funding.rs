@@ -12,11 +12,9 @@ use crate::wallet::{
     fee_limit, format_time, unsigned,
 };
 use crate::{Chain, Error, Order, RpcFailure};
-use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
-use timecoin_api::{self as api, PoolInfo};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::rules::Limits;
@@ -59,19 +57,13 @@ impl Chain {
 
     /// Returns the prices, and the `limit` largest coins of each owner, in one round trip.
     pub(super) async fn coins_and_prices(&self, owners: &[Owner], limit: usize) -> Result<Offer, RpcFailure> {
-        let method = "listunspent";
-        let mut calls =
-            Vec::from_iter(owners.iter().map(|owner| (method, json!([self.address(owner), {"limit": limit}]))));
-        calls.push(("getmempoolinfo", json!([])));
         let turn = self.client().turn();
-        let (view, mut answers) = self.client().batch(calls).await?;
+        let (view, pages, fee_rate) = self.client().outputs_and_fee_rate(&self.addresses(owners), limit).await?;
         self.ensure_same_network(&view)?;
-        let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method, what: "the fee rate" })?.parse()?;
-        let fee_rate = pool.fees.minfee_per_byte.units();
         let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits: limits(&view.info) };
         let mut seen = BTreeSet::new();
-        for (owner, answer) in owners.iter().zip(answers) {
-            let page: Vec<api::Unspent> = answer.parse()?;
+        for (owner, page) in owners.iter().zip(pages) {
+            let page = page?;
             offer.is_whole &= page.len() < limit;
             let coins = page.into_iter().filter_map(|entry| Unspent::of(entry)?.coin(*owner));
             offer.coins.extend(coins.filter(|coin| seen.insert(coin.outpoint)));

@@ -2,9 +2,9 @@
 
 use super::ledger::{Final, IN_POOL, Ledger};
 use super::world::{State, World};
-use crate::chain::from_hex;
 use crate::history::paid_to;
 use crate::host::Reply;
+use crate::rpc::from_hex;
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_protocol::address::{Owner, parse_any_address};

@@ -4,8 +4,8 @@
 //! start.
 
 use crate::host::Reply;
-use crate::rpc_failure::{Rejection, RpcFailure};
 use crate::text::{clean_text, printable, read_text};
+use crate::{Rejection, RpcFailure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jsonrpsee::core::ClientError;
 use jsonrpsee::ws_client::{HeaderMap, HeaderValue, PingConfig, WsClient, WsClientBuilder};

@@ -5,8 +5,8 @@ mod storage;
 
 pub(crate) use endpoint::tls_for;
 
-use crate::client::CALL_TIMEOUT;
 use crate::host::{Claim, Host, News, Reply, Task};
+use crate::rpc::{ADDRESS_SUBSCRIPTION, CALL_TIMEOUT};
 use crate::wallet::{PaymentRequest, UnlockedWallet, link_target};
 use crate::{Chain, Client, Error, Invoice, RpcFailure, Wallet};
 use endpoint::Endpoint;
@@ -15,7 +15,6 @@ use jsonrpsee::core::client::{Subscription, SubscriptionClientT};
 use jsonrpsee::rpc_params;
 use jsonrpsee::ws_client::WsClient;
 use serde::de::IgnoredAny;
-use serde_json::json;
 use std::fmt;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -86,7 +85,8 @@ impl Host for System {
     fn subscribe(&self, node: usize, address: String) -> Task<'_, Option<Box<dyn News>>> {
         Box::pin(async move {
             let socket = self.node(node).ok()?.socket(Some(PING_INTERVAL), SUBSCRIBE_TIMEOUT).await.ok()?;
-            let events = socket.subscribe("subscribeaddress", rpc_params![address], "unsubscribeaddress").await.ok()?;
+            let (begin, end) = ADDRESS_SUBSCRIPTION;
+            let events = socket.subscribe(begin, rpc_params![address], end).await.ok()?;
             Some(Box::new(Socket { events, _socket: socket }) as _)
         })
     }
@@ -135,7 +135,7 @@ impl Host for System {
         match self.notify.get() {
             Some(notify) => notify(text),
             // A program that gave a checkpoint has no other way to learn this.
-            None if text.starts_with(crate::client::UNCHECKED) => drop(writeln!(std::io::stderr(), "warning: {text}")),
+            None if text.starts_with(crate::rpc::UNCHECKED) => drop(writeln!(std::io::stderr(), "warning: {text}")),
             None => {}
         }
     }
@@ -198,7 +198,7 @@ impl Client {
     /// [`RpcFailure`]
     pub async fn subscriptions(&self) -> Result<WsClient, RpcFailure> {
         // A call finds a node that answers, renews the cookie, and explains a refusal.
-        self.call("getblockcount", json!([])).await?;
+        self.ping().await?;
         self.socket(Some(PING_INTERVAL)).await
     }
 

@@ -2,7 +2,7 @@
 //! knows the coins and machines that hold keys.
 
 use crate::Error;
-use crate::chain::from_hex;
+use crate::rpc::from_hex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,8 +1,8 @@
 //! Prefetches receipts in batches, so that a watcher's backlog does not cost a round trip per payment.
 
 use crate::chain::Proof;
-use crate::client::Answer;
 use crate::history::PROOFS_AT_ONCE;
+use crate::rpc::Each;
 use crate::{Chain, Error, RpcFailure};
 use std::time::Duration;
 use timecoin_protocol::hash::Txid;
@@ -16,7 +16,7 @@ pub(super) struct Backlog {
     txids: Vec<Txid>,
     checkpoint: Option<u64>,
     /// The answers for the last of them, in the same order.
-    prefetched: Vec<Answer>,
+    prefetched: Each<String>,
     /// The host's uptime when the last batch arrived.
     fetched_at: Duration,
 }
@@ -37,7 +37,7 @@ impl Backlog {
             None => chain.prefetch_receipts(&[txid], self.checkpoint).await?.pop(),
             prefetched => prefetched,
         };
-        let answer = answer.ok_or(RpcFailure::Answer { method: "getreceipt", what: "the receipt" })?;
+        let answer = answer.ok_or(RpcFailure::NO_RECEIPT)?;
         chain.finish_receipt(txid, answer, self.checkpoint).await
     }
 

@@ -2,9 +2,8 @@
 
 use crate::account::{LockShape, unspent};
 use crate::{Chain, Error};
-use serde_json::json;
 use std::collections::BTreeMap;
-use timecoin_api::{ListedMasternode, NetworkInfo};
+use timecoin_api::ListedMasternode;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;
@@ -32,9 +31,9 @@ pub(super) struct Listed {
 
 impl Listed {
     pub async fn all(chain: &Chain) -> Result<Vec<Self>, Error> {
-        let list: Vec<ListedMasternode> = chain.client().ask("masternodelist", json!([])).await?;
+        let list = chain.client().validators().await?;
         // Only a validator connects to all others. The public endpoint names no peer ids.
-        let own = chain.client().ask::<NetworkInfo>("getnetworkinfo", json!([])).await.ok().map(|info| info.peer_id);
+        let own = chain.client().network_info().await.ok().map(|info| info.peer_id);
         let sees_all = own.is_some()
             && list.iter().map(|it| &it.masternode).any(|entry| entry.index.is_some() && entry.peer_id == own);
         let listed = |ListedMasternode { masternode: entry, silent, withdrawing, .. }| Self {

@@ -2,9 +2,7 @@
 
 use crate::wallet::read_key;
 use crate::{Chain, Error};
-use serde_json::json;
 use std::path::Path;
-use timecoin_api::{ListedMasternode, NetworkInfo, Peer};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 
 /// Bytes before the ed25519 key in a libp2p peer id.
@@ -33,13 +31,13 @@ pub(in crate::cli) fn read_validator_key(path: &Path) -> Result<SecretKey, Error
 pub(super) async fn check(key: PublicKey, name: &str, chain: &Chain) -> Result<(), Error> {
     let client = chain.client();
     let peer_id = bs58::encode([&PEER_ID_PREFIX[..], &key.0].concat()).into_string();
-    let info: NetworkInfo = client.ask("getnetworkinfo", json!([])).await?;
+    let info = client.network_info().await?;
     if info.peer_id == peer_id {
         return Err(refusal(name, &format!("the node at {}", client.url())));
     }
     // The public endpoint names no peers.
-    let peers: Vec<Peer> = client.ask("getpeerinfo", json!([])).await.unwrap_or_default();
-    let listed: Vec<ListedMasternode> = client.ask("masternodelist", json!([])).await.unwrap_or_default();
+    let peers = client.peers().await.unwrap_or_default();
+    let listed = client.validators().await.unwrap_or_default();
     let is_mistake = match listed.iter().find(|entry| entry.masternode.peer_id.as_ref() == Some(&peer_id)) {
         Some(entry) => entry.masternode.validator.key != key,
         None => peers.iter().any(|peer| peer.peer_id == peer_id),

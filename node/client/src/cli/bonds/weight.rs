@@ -1,9 +1,7 @@
 //! Predicts what a bond or a withdrawal does to the voting weights (`SPEC.md` V-5 to V-8, E-6).
 
 use super::listed::Listed;
-use crate::account::chain_info;
 use crate::{Chain, Error};
-use serde_json::json;
 use std::collections::BTreeMap;
 use timecoin_api::ConsensusInfo;
 use timecoin_protocol::amount::Amount;
@@ -25,9 +23,9 @@ pub(super) struct Terms {
 impl Terms {
     /// Asks the node.
     pub(super) async fn of(chain: &Chain) -> Result<Self, Error> {
-        let rules = chain_info(chain.client()).await?.rules;
+        let rules = chain.client().chain_info().await?.rules;
         let ConsensusInfo { epoch, block_interval_ms, unbonding_blocks, epoch_blocks, .. } =
-            chain.client().ask("getconsensusinfo", json!([])).await?;
+            chain.client().consensus_info().await?;
         let params = Params { block_interval_ms, block_reward_units: 0, unbonding_blocks, epoch_blocks };
         let steps = rule_set(rules.map(|rules| rules.set)).with(&params).weight_steps();
         Ok(Self { epoch: epoch.0, epoch_ms: epoch_blocks.saturating_mul(block_interval_ms), steps })

@@ -4,8 +4,9 @@
 //! seconds apart, so "unknown" is no reason to fail until it has lasted that long.
 
 use super::{Answer, Call, Client};
-use crate::RpcFailure;
 use crate::host::{Host, Stopwatch};
+use crate::rpc::blocks::HEADERS;
+use crate::rpc::{Refusal, RpcFailure};
 use crate::safeguard::{Safeguard, is_removed};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -48,15 +49,15 @@ impl Answer {
     /// Returns whether a node would answer so if it lacked the transaction or the height of the call.
     pub(super) fn may_lag(&self) -> bool {
         match &self.result {
-            Ok(headers) => self.method == "getheaders" && headers.as_array().is_some_and(Vec::is_empty),
-            Err(why) => matches!(why.reason(), "unknown-receipt" | "unknown-transaction" | "out-of-range"),
+            Ok(headers) => self.method == HEADERS && headers.as_array().is_some_and(Vec::is_empty),
+            Err(why) => why.refusal() == Refusal::NotFound,
         }
     }
 }
 
 impl Client {
     /// Calls a method about a transaction or a height that should exist, and parses its answer.
-    pub(crate) async fn ask_expecting<T: DeserializeOwned>(
+    pub(in crate::rpc) async fn ask_expecting<T: DeserializeOwned>(
         &self,
         method: &'static str,
         params: Value,
@@ -64,7 +65,11 @@ impl Client {
         self.answer_expecting(method, params).await?.parse()
     }
 
-    pub(crate) async fn answer_expecting(&self, method: &'static str, params: Value) -> Result<Answer, RpcFailure> {
+    pub(in crate::rpc) async fn answer_expecting(
+        &self,
+        method: &'static str,
+        params: Value,
+    ) -> Result<Answer, RpcFailure> {
         let mut backoff = Backoff::new(self.host());
         loop {
             let result = match self.call(method, params.clone()).await {
@@ -79,7 +84,11 @@ impl Client {
     }
 
     /// Repeats those calls of a batch whose `answers` may come from a node that lags.
-    pub(crate) async fn repeat_unknown(&self, calls: &[Call], answers: &mut [Answer]) -> Result<(), RpcFailure> {
+    pub(in crate::rpc) async fn repeat_unknown(
+        &self,
+        calls: &[Call],
+        answers: &mut [Answer],
+    ) -> Result<(), RpcFailure> {
         let mut backoff = Backoff::new(self.host());
         loop {
             let unknown = calls.iter().cloned().zip(&mut *answers).filter(|(_, answer)| answer.may_lag());

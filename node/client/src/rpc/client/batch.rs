@@ -1,13 +1,12 @@
 //! Several calls in one round trip.
 
 use super::{Client, THROTTLE_PAUSE, outcome, request};
-use crate::Error;
 use crate::host::Stopwatch;
-use crate::rpc_failure::{Rejection, RpcFailure};
+use crate::rpc::Refusal;
+use crate::{Error, Rejection, RpcFailure};
 use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::time::Duration;
 use timecoin_api::ChainInfo;
 
 /// Maximum number of calls in one request, besides `getblockchaininfo`. Public endpoints take 100.
@@ -16,28 +15,22 @@ const BATCH_CALLS_MAX: usize = 99;
 const BATCH_BYTES_MAX: usize = 39 * 1024;
 /// Maximum number of requests in flight.
 const REQUESTS_MAX: usize = 4;
-/// Error code of a call beyond the rate of a public client.
-const RATE_LIMITED: i32 = -32_005;
 /// The method that describes a node's chain.
-const INFO: &str = "getblockchaininfo";
+pub(in crate::rpc) const INFO: &str = "getblockchaininfo";
 
 /// A method with its parameters.
-pub(crate) type Call = (&'static str, Value);
+pub(in crate::rpc) type Call = (&'static str, Value);
 
 /// A node's answer to one call.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(in crate::rpc) struct Answer {
     pub(super) method: &'static str,
     pub(super) result: Result<Value, Rejection>,
 }
 
 impl Answer {
-    pub(crate) const fn is_refused(&self) -> bool {
-        self.result.is_err()
-    }
-
-    pub(crate) fn is_refused_as(&self, reason: &str) -> bool {
-        self.result.as_ref().is_err_and(|rejection| rejection.reason() == reason)
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
+        self.result.as_ref().err().map(Rejection::refusal)
     }
 
     /// Returns one field of the result, if it is there and well-formed.
@@ -93,7 +86,7 @@ impl View {
 
 impl Client {
     /// Makes calls in as few round trips as possible. Returns their answers in order.
-    pub(crate) async fn batch(&self, calls: Vec<Call>) -> Result<(View, Vec<Answer>), RpcFailure> {
+    pub(in crate::rpc) async fn batch(&self, calls: Vec<Call>) -> Result<(View, Vec<Answer>), RpcFailure> {
         let mut parts: Vec<Vec<(&'static str, String)>> = vec![Vec::new()];
         let mut bytes = 0;
         for (method, params) in calls {
@@ -140,18 +133,19 @@ impl Client {
             }
             let mut limited = None;
             for (at, result) in results.into_iter().enumerate() {
-                match (result, at.checked_sub(1).and_then(|at| left.get(at))) {
-                    (Err(rejection), _) if rejection.code == RATE_LIMITED => limited = Some(rejection),
-                    (result, Some((method, _))) => answers.push(Answer { method, result }),
-                    (result, None) => views.push(View::of(self.url(), result?)?),
-                }
-                if limited.is_some() {
+                if let Err(rejection) = &result
+                    && let Refusal::RateLimited { retry_after } = rejection.refusal()
+                {
+                    limited = Some((rejection.clone(), retry_after));
                     break;
                 }
+                match at.checked_sub(1).and_then(|at| left.get(at)) {
+                    Some((method, _)) => answers.push(Answer { method, result }),
+                    None => views.push(View::of(self.url(), result?)?),
+                }
             }
-            let Some(rejection) = limited else { return Ok((views, answers)) };
-            let seconds = rejection.data.get("retry_after").and_then(Value::as_u64).unwrap_or_default();
-            if !self.wait_for_points(watch, Duration::from_secs(seconds).max(THROTTLE_PAUSE)).await {
+            let Some((rejection, retry_after)) = limited else { return Ok((views, answers)) };
+            if !self.wait_for_points(watch, retry_after.max(THROTTLE_PAUSE)).await {
                 return Err(rejection.into());
             }
         }

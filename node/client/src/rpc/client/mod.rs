@@ -7,16 +7,16 @@ mod checkpoint;
 mod clock;
 mod lag;
 
-pub(crate) use batch::{Answer, Call, View};
+pub(crate) use batch::View;
+pub(super) use batch::{Answer, Call, INFO};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use checkpoint::UNCHECKED;
 pub(crate) use lag::{Backoff, LAG_WAIT};
 
-use crate::Error;
 use crate::host::{Host, Reply, Stopwatch};
-use crate::rpc_failure::{Rejection, RpcFailure};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::text::{printable, seconds};
+use crate::{Error, Rejection, RpcFailure};
 use futures::future::{Either, select};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -41,6 +41,8 @@ const THROTTLE_WAIT_MAX: Duration = Duration::from_secs(60);
 const GATEWAY_REPEATS: usize = 5;
 /// Pause before each of them.
 const GATEWAY_PAUSE: Duration = Duration::from_millis(20);
+/// The cheapest method.
+const PING: &str = "getblockcount";
 /// Maximum number of characters shown of an HTTP error page.
 const REASON_CHARS_MAX: usize = 300;
 
@@ -145,8 +147,14 @@ impl Client {
         Ok(outcome(response).ok_or_else(|| self.unreachable(self.turn(), "the answer is not JSON-RPC"))??)
     }
 
+    /// Turns to a node that answers.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn ping(&self) -> Result<(), RpcFailure> {
+        self.call(PING, json!([])).await.map(drop)
+    }
+
     /// Calls a method and parses its answer.
-    pub(crate) async fn ask<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, RpcFailure> {
+    pub(super) async fn ask<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, RpcFailure> {
         Answer { method, result: Ok(self.call(method, params).await?) }.parse()
     }
 
@@ -250,8 +258,7 @@ impl Client {
         let hangs = pin!(async {
             loop {
                 self.host.sleep(PROBE_AFTER).await;
-                if let Err(failure) = self.host.post(node, request(0, "getblockcount", &json!([])), PROBE_TIMEOUT).await
-                {
+                if let Err(failure) = self.host.post(node, request(0, PING, &json!([])), PROBE_TIMEOUT).await {
                     return failure;
                 }
             }

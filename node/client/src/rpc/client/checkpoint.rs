@@ -5,22 +5,21 @@
 //! requests themselves, and a node that fails it is passed over like one that is down.
 
 use super::{Answer, Backoff, Client, outcome, request};
-use crate::RpcFailure;
 use crate::host::Reply;
+use crate::rpc::blocks::HEADERS;
+use crate::rpc::{CommittedHeader, Refusal};
+use crate::{Error, RpcFailure};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use timecoin_api::SignedHeader;
-use timecoin_protocol::block::Header;
-use timecoin_protocol::codec::decode_file;
 use timecoin_protocol::trust::Checkpoint;
 
 /// Start of the warning about a node that has pruned the checkpoint's block.
 pub(crate) const UNCHECKED: &str = "the checkpoint was not checked";
 /// Time for which a check holds. A node can be replaced between two calls without failing either.
 const CHECK_LIFETIME: Duration = Duration::from_secs(60);
-const METHOD: &str = "getheaders";
 
 /// A checkpoint that nodes must have, and the last check of it.
 #[derive(Debug)]
@@ -38,13 +37,13 @@ impl Required {
 
     /// Returns the checkpoint's header from a node's answer, or `None` if the node has pruned it.
     /// The error says why the node must not be used.
-    fn check(&self, client: &Client, turn: usize, answer: Answer) -> Result<Option<SignedHeader>, String> {
+    fn check(&self, client: &Client, turn: usize, answer: Answer) -> Result<Option<CommittedHeader>, String> {
         let fault = |what: &str| format!("{what} the checkpoint {}", self.checkpoint);
         if answer.may_lag() {
             return Err(fault("it may be catching up, since its chain ends below"));
         }
         // Nodes prune by default. They give this reason only for heights up to their tip.
-        let entry = if answer.is_refused_as("unknown-block") {
+        let entry = if answer.refusal() == Some(Refusal::MissingBlock) {
             if !self.has_warned.swap(true, Ordering::Relaxed) {
                 client.host.notify(&format!(
                     "{UNCHECKED}: the node at {} lacks its block; give a newer one",
@@ -54,8 +53,8 @@ impl Required {
             None
         } else {
             let [entry]: [SignedHeader; 1] = answer.parse().map_err(|_| fault("it does not show the block of"))?;
-            let bytes = hex::decode(&entry.header).unwrap_or_default();
-            if !decode_file(&bytes, bytes.len()).is_ok_and(|header: Header| header.hash() == self.checkpoint.hash) {
+            let entry = CommittedHeader::of(entry).ok().filter(|entry| entry.header.hash() == self.checkpoint.hash);
+            if entry.is_none() {
                 let why = fault("its chain contradicts");
                 // The next node may lack the block, and would hide that the checkpoint is in dispute.
                 if client.node_count() > 1 {
@@ -63,7 +62,7 @@ impl Required {
                 }
                 return Err(why);
             }
-            Some(entry)
+            entry
         };
         *self.passed() = Some((turn % client.node_count(), client.host.uptime() + CHECK_LIFETIME));
         Ok(entry)
@@ -71,11 +70,13 @@ impl Required {
 }
 
 impl Client {
-    /// Checks the present node's `answer` to `getheaders` as [`Required::check`] does, and from now on every node that
-    /// this client or a later clone turns to.
-    pub(crate) fn require(&mut self, checkpoint: Checkpoint, answer: Answer) -> Result<Option<SignedHeader>, String> {
+    /// Checks the present node as [`Required::check`] does, and from now on every node that this client or a later
+    /// clone turns to.
+    pub(crate) async fn require(&mut self, checkpoint: Checkpoint) -> Result<Option<CommittedHeader>, Error> {
+        let answer = self.answer_expecting(HEADERS, json!([checkpoint.height, 1])).await?;
         let required = Required { checkpoint, passed: Mutex::default(), has_warned: AtomicBool::new(false) };
-        let entry = required.check(self, self.turn(), answer)?;
+        let entry =
+            required.check(self, self.turn(), answer).map_err(|why| Error::Unproven { url: self.distrust(), why })?;
         self.required = Some(Arc::new(required));
         Ok(entry)
     }
@@ -90,14 +91,14 @@ impl Client {
         let mut backoff = Backoff::new(self.host());
         let holds = |(node, expiry)| node == turn % self.node_count() && self.host.uptime() < expiry;
         while let Some(required) = self.required.as_ref().filter(|required| !required.passed().is_some_and(holds)) {
-            let question = request(0, METHOD, &json!([required.checkpoint.height, 1]));
+            let question = request(0, HEADERS, &json!([required.checkpoint.height, 1]));
             let reply = self.post(turn, &question, has_alternative).await?;
             if reply.status != 200 {
                 // The caller knows how to wait for a rate limit or a gateway.
                 return Ok(reply);
             }
             let result = outcome(self.response(turn, &reply)?).unwrap_or(Ok(json!(null)));
-            let answer = Answer { method: METHOD, result };
+            let answer = Answer { method: HEADERS, result };
             if !answer.may_lag() || !backoff.pause().await {
                 required.check(self, turn, answer).map_err(|why| self.unreachable(turn, why))?;
                 break;

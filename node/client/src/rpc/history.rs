@@ -1,0 +1,91 @@
+//! Calls about the transactions of addresses.
+
+use super::client::{Answer, Call};
+use super::{Client, Each, Refusal, RpcFailure, View};
+use serde::Deserialize;
+use serde_json::json;
+use timecoin_api::{History, Position};
+use timecoin_protocol::hash::GenesisHash;
+
+pub(super) const HISTORY: &str = "getaddresshistory";
+/// Maximum number of addresses in one call.
+const ADDRESSES_PER_CALL: usize = 100;
+
+/// The last block of the state that an answer was read from.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(crate) struct Tip {
+    pub(crate) genesis_hash: GenesisHash,
+    pub(crate) height: u64,
+    pub(crate) time_ms: u64,
+    /// The money of the addresses after that block, with bonds.
+    pub(crate) total: Option<u64>,
+}
+
+/// The parameters of `getaddresshistory` that a node understands, newest first. All pages of a list use one dialect,
+/// since that decides how the addresses are grouped.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    #[default]
+    Tip,
+    Memo,
+    AddressList,
+    OneAddress,
+}
+
+impl Dialect {
+    /// Returns the dialect in which to list again after a failure, if an older node would fail so.
+    pub(crate) fn after(self, failure: &RpcFailure, memo: &[u8]) -> Option<Self> {
+        match self {
+            _ if !matches!(failure, RpcFailure::Refused(_)) => None,
+            Self::Tip if !failure.is(Refusal::BadParameter) => None,
+            Self::Tip if !memo.is_empty() => Some(Self::Memo),
+            Self::Tip | Self::Memo => Some(Self::AddressList),
+            Self::AddressList => Some(Self::OneAddress),
+            Self::OneAddress => None,
+        }
+    }
+
+    /// Returns the maximum number of addresses of one page.
+    pub(crate) fn addresses_max(self) -> usize {
+        if self == Self::OneAddress { 1 } else { ADDRESSES_PER_CALL }
+    }
+}
+
+/// The request for one page of a history. Older dialects ignore the fields from `memo` on.
+pub(crate) struct PageRequest<'a> {
+    pub(crate) addresses: &'a [String],
+    pub(crate) limit: usize,
+    pub(crate) before: Option<Position>,
+    /// The memo of interest, or empty for all.
+    pub(crate) memo: &'a [u8],
+    pub(crate) wants_total: bool,
+    /// Number of the newest transactions that are in no block.
+    pub(crate) pool_limit: Option<usize>,
+}
+
+impl PageRequest<'_> {
+    fn call(&self, dialect: Dialect) -> Call {
+        let addresses = if let [only] = self.addresses { json!(only) } else { json!(self.addresses) };
+        let memo = json!((!self.memo.is_empty()).then(|| hex::encode(self.memo)));
+        let mut params = vec![addresses, json!(self.limit), json!(self.before)];
+        match dialect {
+            Dialect::Tip => params.extend([memo, json!(true), json!(self.wants_total), json!(self.pool_limit)]),
+            Dialect::Memo => params.push(memo),
+            Dialect::AddressList | Dialect::OneAddress => {}
+        }
+        (HISTORY, params.into())
+    }
+}
+
+impl Client {
+    /// Returns pages of histories from one batch. Nodes up to 0.4.0 name no tip.
+    pub(crate) async fn history_pages(
+        &self,
+        dialect: Dialect,
+        requests: Vec<PageRequest<'_>>,
+    ) -> Result<(View, Each<(Option<Tip>, History)>), RpcFailure> {
+        let (view, answers) = self.batch(requests.iter().map(|request| request.call(dialect)).collect()).await?;
+        let page = |answer: Answer| Ok((answer.field("tip"), answer.parse()?));
+        Ok((view, answers.into_iter().map(page).collect()))
+    }
+}

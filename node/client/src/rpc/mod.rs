@@ -1,0 +1,59 @@
+//! The wallet's only way to a node: a typed function for each JSON-RPC method.
+//!
+//! The rules about money should not depend on the spelling of a call, or on the version of the node that answers it.
+//! So method names, positional parameters, the reasons of refusals and the dialects of older nodes all stay in here.
+//!
+//! | file | job |
+//! |---|---|
+//! | `failure`, `refusal` | errors, and the kinds of refusals that callers tell apart |
+//! | `client/` | the transport: failover, rate limits, batches, and repeats for nodes that lag |
+//! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators` | the calls |
+//!
+//! # Invariants
+//!
+//! - An answer is the node's word. [`Chain`](crate::Chain) checks proofs.
+//! - No dialect is remembered, since a gateway may send the next call to another version. Each call begins with the
+//!   newest form, and falls back when that is refused.
+
+mod blocks;
+mod client;
+mod failure;
+mod history;
+mod money;
+mod refusal;
+mod sending;
+mod transactions;
+mod validators;
+
+pub(crate) use blocks::CommittedHeader;
+pub use client::Client;
+pub(crate) use client::{Backoff, LAG_WAIT, View};
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use client::{CALL_TIMEOUT, UNCHECKED};
+pub use failure::{Rejection, RpcFailure};
+pub(crate) use history::{Dialect, PageRequest, Tip};
+pub(crate) use refusal::Refusal;
+pub(crate) use sending::{Obstacle, Sent};
+pub(crate) use transactions::Presence;
+
+use timecoin_protocol::codec::{Decode, Encode, decode_file};
+
+/// Size of the largest record, in bytes. A genesis description is shorter than its file, which nodes limit to this.
+const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The methods that begin and end a subscription to an address.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) const ADDRESS_SUBSCRIPTION: (&str, &str) = ("subscribeaddress", "unsubscribeaddress");
+
+/// The results of the calls in a batch, in order.
+pub(crate) type Each<T> = Vec<Result<T, RpcFailure>>;
+
+/// Decodes canonical bytes in hexadecimal.
+pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
+    decode_file(&hex::decode(text).ok()?, RECORD_BYTES_MAX).ok()
+}
+
+/// Decodes canonical bytes in the answer to `method`.
+fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T, RpcFailure> {
+    from_hex(hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
+}

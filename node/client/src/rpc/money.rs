@@ -1,0 +1,107 @@
+//! Calls about the money of addresses, and about fees.
+
+use super::history::HISTORY;
+use super::{Client, RpcFailure, View};
+use crate::account::Unspent;
+use crate::balance::{Balance, GAP, Survey};
+use serde_json::json;
+use timecoin_api::{self as api, BalanceSum, History, PoolInfo};
+use timecoin_protocol::transaction::Input;
+
+const UNSPENT: &str = "listunspent";
+const POOL: &str = "getmempoolinfo";
+/// Number of addresses in one call of `sumbalances`. They fit a request to a public endpoint.
+const ADDRESSES_PER_SUM: usize = 800;
+
+impl Client {
+    /// Returns the minimum fee rate, in units per byte.
+    pub(crate) async fn fee_rate(&self) -> Result<u64, RpcFailure> {
+        Ok(self.ask::<PoolInfo>(POOL, json!([])).await?.fees.minfee_per_byte.units())
+    }
+
+    /// Returns up to `limit` outputs of an address, largest first, beginning behind the output `after`.
+    pub(crate) async fn outputs(
+        &self,
+        address: &str,
+        after: Option<Input>,
+        limit: usize,
+    ) -> Result<Vec<Unspent>, RpcFailure> {
+        let after = after
+            .map(|Input { outpoint, amount }| json!({"txid": outpoint.txid, "vout": outpoint.index, "amount": amount}));
+        let page: Vec<api::Unspent> = self.ask(UNSPENT, json!([address, {"limit": limit, "after": after}])).await?;
+        page.into_iter()
+            .map(|entry| Unspent::of(entry).ok_or(RpcFailure::Answer { method: UNSPENT, what: "a lock" }))
+            .collect()
+    }
+
+    /// Returns the `limit` largest outputs of each address, and the [fee rate](Self::fee_rate), in one round trip.
+    pub(crate) async fn outputs_and_fee_rate(
+        &self,
+        addresses: &[String],
+        limit: usize,
+    ) -> Result<(View, super::Each<Vec<api::Unspent>>, u64), RpcFailure> {
+        let mut calls = Vec::from_iter(addresses.iter().map(|address| (UNSPENT, json!([address, {"limit": limit}]))));
+        calls.push((POOL, json!([])));
+        let (view, mut answers) = self.batch(calls).await?;
+        let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method: POOL, what: "the fee rate" })?.parse()?;
+        Ok((view, answers.into_iter().map(|answer| answer.parse()).collect(), pool.fees.minfee_per_byte.units()))
+    }
+
+    /// Returns the money of many addresses. `check` sees the node's state first, and can refuse it.
+    pub(crate) async fn survey(
+        &self,
+        addresses: &[String],
+        check: impl FnOnce(&View) -> Result<(), RpcFailure>,
+    ) -> Result<Survey, RpcFailure> {
+        let method = "sumbalances";
+        let parts = || addresses.chunks(ADDRESSES_PER_SUM);
+        let (view, answers) = self.batch(parts().map(|part| (method, json!([part]))).collect()).await?;
+        check(&view)?;
+        if answers.iter().any(|answer| answer.refusal().is_some()) {
+            return self.survey_singly(addresses).await;
+        }
+        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
+        for (answer, part) in answers.into_iter().zip(parts()) {
+            let sum: BalanceSum = answer.parse()?;
+            if sum.spendable.len() != part.len() || sum.used > part.len() {
+                return Err(RpcFailure::Answer { method, what: "an address" });
+            }
+            if sum.used > 0 {
+                survey.used = survey.spendable.len() + sum.used;
+            }
+            survey.balance = survey.balance.plus(sum.total);
+            survey.spendable.extend(sum.spendable.iter().map(|amount| amount.units()));
+        }
+        Ok(survey)
+    }
+
+    /// Asks a node that lacks `sumbalances`.
+    async fn survey_singly(&self, addresses: &[String]) -> Result<Survey, RpcFailure> {
+        let (view, answers) =
+            self.batch(addresses.iter().map(|address| ("getbalance", json!([address]))).collect()).await?;
+        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
+        for answer in answers {
+            let balance: api::Balance = answer.parse()?;
+            survey.balance = survey.balance.plus(balance);
+            survey.spendable.push(balance.spendable.units());
+            if balance != api::Balance::default() {
+                survey.used = survey.spendable.len();
+            }
+        }
+        // Emptied addresses follow the last funded one closely, or hold no money to find.
+        while addresses.len() > 1 && survey.used < addresses.len() {
+            let start = survey.used;
+            let calls = addresses.iter().skip(start).take(GAP).map(|address| (HISTORY, json!([address, 1]))).collect();
+            for (count, answer) in (1..).zip(self.batch(calls).await?.1) {
+                let history: History = answer.parse()?;
+                if !history.pool.is_empty() || !history.transactions.is_empty() {
+                    survey.used = start + count;
+                }
+            }
+            if survey.used == start {
+                break;
+            }
+        }
+        Ok(survey)
+    }
+}

@@ -1,0 +1,132 @@
+//! Calls that hand a transaction to a node.
+
+use super::transactions::AWAITED_FINALITY;
+use super::{Client, Refusal, RpcFailure};
+use crate::error::missing;
+use crate::text::printable;
+use crate::wallet::fee_limit;
+use serde_json::{Value, json};
+use std::time::Duration;
+use timecoin_api::FinalityWithReceipt;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
+
+/// JSON-RPC's error code for unknown or malformed parameters.
+const INVALID_PARAMS: i32 = -32_602;
+
+/// A transaction that a node has taken.
+pub(crate) enum Sent {
+    /// The caller did not wait for finality.
+    Accepted,
+    Final {
+        receipt: String,
+        finality_ms: Option<u64>,
+    },
+}
+
+/// The reason why a transaction is not final after one try.
+pub(crate) struct Obstacle {
+    pub(crate) text: String,
+    /// The node's word for it, which stays the same while figures in the text change.
+    pub(crate) name: String,
+    /// `None` if no node gave a verdict.
+    pub(crate) refusal: Option<Refusal>,
+    /// The transaction that the node names as the spender of a coin.
+    pub(crate) conflict: Option<Txid>,
+}
+
+impl Obstacle {
+    /// Returns an obstacle that is no verdict on the transaction.
+    pub(crate) const fn other(text: String) -> Self {
+        Self { text, name: String::new(), refusal: None, conflict: None }
+    }
+
+    fn verdict(text: String, details: &Value) -> Self {
+        let field = |name| details.get(name).and_then(Value::as_str).unwrap_or_default();
+        let refusal = Some(Refusal::of(details));
+        Self { text, name: field("reason").to_owned(), refusal, conflict: field("conflict").parse().ok() }
+    }
+}
+
+impl From<RpcFailure> for Obstacle {
+    fn from(failure: RpcFailure) -> Self {
+        let RpcFailure::Refused(rejection) = failure else { return Self::other(failure.to_string()) };
+        let blocks = rejection.missing_below().map(|below| missing(below, rejection.last_gap().as_ref()));
+        let lack = blocks.map(|blocks| format!(", and the node lacks {blocks}"));
+        Self::verdict(format!("{rejection}{}", lack.unwrap_or_default()), &rejection.data)
+    }
+}
+
+/// Returns `max_fee` if the transaction may be above the default fee ceiling of nodes.
+fn raised_ceiling(transaction: &Transaction, max_fee: Option<Amount>) -> Option<Amount> {
+    let fee = transaction.body.fee().unwrap_or_default();
+    max_fee.filter(|_| fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()))
+}
+
+impl Client {
+    /// Hands a transaction to a node, and replaces the node's fee ceiling by `max_fee` if necessary.
+    pub(crate) async fn submit(&self, transaction: &Transaction, max_fee: Option<Amount>) -> Result<(), RpcFailure> {
+        let (method, bytes) = ("sendrawtransaction", hex::encode(encode(transaction)));
+        if raised_ceiling(transaction, max_fee).is_some() {
+            match self.call(method, json!([bytes, max_fee])).await {
+                // Older nodes have neither the ceiling nor the parameter.
+                Err(RpcFailure::Refused(rejection)) if rejection.code == INVALID_PARAMS => {}
+                answer => return answer.map(drop),
+            }
+        }
+        self.call(method, json!([bytes])).await.map(drop)
+    }
+
+    /// Submits a transaction, and awaits its finality for at most `wait`, if that is given. Sets `was_accepted` as soon
+    /// as a node has admitted it, since the caller may drop the future.
+    pub(crate) async fn send_and_wait(
+        &self,
+        transaction: &Transaction,
+        max_fee: Option<Amount>,
+        wait: Option<Duration>,
+        was_accepted: &mut bool,
+    ) -> Result<Sent, Obstacle> {
+        let Some(wait) = wait else {
+            self.submit(transaction, max_fee).await?;
+            *was_accepted = true;
+            return Ok(Sent::Accepted);
+        };
+        let method = "sendandwait";
+        let hex = hex::encode(encode(transaction));
+        let ceiling = raised_ceiling(transaction, max_fee);
+        let is_refused = |answer: &Result<_, RpcFailure>, refusal| answer.as_ref().is_err_and(|why| why.is(refusal));
+        let mut answer = self.ask(method, json!([hex, wait.as_millis(), ceiling, null, true])).await;
+        // Nodes up to 0.4.0 have no short receipts.
+        if is_refused(&answer, Refusal::BadParameter) {
+            answer = self.ask(method, json!([hex, wait.as_millis(), ceiling])).await;
+        }
+        // Nodes up to 0.2.0 need two calls.
+        if is_refused(&answer, Refusal::UnknownMethod) {
+            self.submit(transaction, max_fee).await?;
+            *was_accepted = true;
+            answer = self.ask(AWAITED_FINALITY, json!([transaction.txid(), wait.as_millis(), true])).await;
+        }
+        *was_accepted |= answer.is_ok() || is_refused(&answer, Refusal::Timeout { is_admitted: true });
+        let FinalityWithReceipt { finality, receipt, .. } = answer?;
+        if let Some(text) = &finality.status.reason_text {
+            return Err(Obstacle::verdict(printable(text), &json!(finality.status)));
+        }
+        Ok(Sent::Final { receipt: receipt.flatten().unwrap_or_default(), finality_ms: finality.times.finality_ms })
+    }
+
+    /// Returns the node's main reason why a payment is not final: a word for programs, and a text with the remedy.
+    pub(crate) async fn cause_of_delay(&self, txid: Txid) -> Option<(String, String)> {
+        let explanation = self.call("explaintransaction", json!([txid])).await.ok()?;
+        // The advice for a rejected payment is to build another, which only a proof makes safe.
+        if explanation.get("status")? == "rejected" {
+            return None;
+        }
+        let field = |name| explanation.pointer("/causes/0")?.get(name)?.as_str().map(printable);
+        let (kind, text, hint) = (field("reason")?, field("text")?, field("hint")?);
+        // A second attempt with a higher fee would be a double spend, which may itself have to wait for a block.
+        let fee = if kind == "fee" { ". A sent payment keeps its fee, and the next block makes room" } else { "" };
+        Some((kind, format!("{text} ({hint}){fee}")))
+    }
+}

@@ -1,0 +1,128 @@
+//! Calls about transactions: their contents, status and receipts.
+
+use super::client::Answer;
+use super::{Client, Each, Refusal, RpcFailure, decoded};
+use serde_json::{Value, json};
+use std::time::Duration;
+use timecoin_api as api;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
+
+const TRANSACTION: &str = "getrawtransaction";
+const RECEIPT: &str = "getreceipt";
+const FINALITY: &str = "gettransactionfinality";
+pub(super) const AWAITED_FINALITY: &str = "waittransactionfinality";
+
+/// The caller's reason to think that nodes have a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// A node has listed it, or the user has named it. A node that lacks it probably lags, so the call is repeated.
+    Expected,
+    /// It may well be unknown, and that answer rules nothing out.
+    Possible,
+}
+
+impl RpcFailure {
+    /// The failure of a batch that lacks the answer about a receipt.
+    pub(crate) const NO_RECEIPT: Self = Self::Answer { method: RECEIPT, what: "the receipt" };
+}
+
+fn transaction(answer: Answer) -> Result<Transaction, RpcFailure> {
+    decoded(TRANSACTION, &answer.parse::<String>()?)
+}
+
+fn receipt(answer: Answer) -> Result<String, RpcFailure> {
+    Ok(answer.parse::<api::Receipt>()?.receipt)
+}
+
+/// Corrects nodes up to 0.4.0, which let a payment conflict with itself if it is sent again after its block was pruned.
+fn corrected(mut finality: api::Finality) -> api::Finality {
+    if finality.status.conflict == Some(Some(finality.txid)) {
+        finality.status = api::Status::new(api::StatusName::Committed);
+    }
+    finality
+}
+
+impl Client {
+    /// Calls a method for each transaction, in one batch.
+    async fn ask_about(
+        &self,
+        method: &'static str,
+        txids: &[Txid],
+        presence: Presence,
+        params: &(dyn Fn(&Txid) -> Value + Sync),
+    ) -> Result<Vec<Answer>, RpcFailure> {
+        if txids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let calls = Vec::from_iter(txids.iter().map(|txid| (method, params(txid))));
+        let (_, mut answers) = self.batch(calls.clone()).await?;
+        if presence == Presence::Expected {
+            self.repeat_unknown(&calls, &mut answers).await?;
+        }
+        Ok(answers)
+    }
+
+    /// Returns a transaction that should exist.
+    pub(crate) async fn transaction(&self, txid: Txid) -> Result<Transaction, RpcFailure> {
+        transaction(self.answer_expecting(TRANSACTION, json!([txid])).await?)
+    }
+
+    pub(crate) async fn transactions(
+        &self,
+        txids: &[Txid],
+        presence: Presence,
+    ) -> Result<Each<Transaction>, RpcFailure> {
+        let answers = self.ask_about(TRANSACTION, txids, presence, &|txid| json!([txid, false])).await?;
+        Ok(answers.into_iter().map(transaction).collect())
+    }
+
+    /// Returns the text of a receipt that should exist. It begins at the block of height `checkpoint` if that is given.
+    pub(crate) async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<String, RpcFailure> {
+        receipt(self.answer_expecting(RECEIPT, json!([txid, false, checkpoint])).await?)
+    }
+
+    /// Returns several results of [`receipt`](Self::receipt) from one batch.
+    pub(crate) async fn receipts(&self, txids: &[Txid], checkpoint: Option<u64>) -> Result<Each<String>, RpcFailure> {
+        let answers =
+            self.ask_about(RECEIPT, txids, Presence::Expected, &|txid| json!([txid, false, checkpoint])).await?;
+        Ok(answers.into_iter().map(receipt).collect())
+    }
+
+    /// Returns receipts that lead to one header only, or whole ones from a node up to 0.4.0.
+    pub(crate) async fn short_receipts(&self, txids: &[Txid], presence: Presence) -> Result<Each<String>, RpcFailure> {
+        let mut answers = self.ask_about(RECEIPT, txids, presence, &|txid| json!([txid, false, null, true])).await?;
+        if answers.iter().any(|answer| answer.refusal() == Some(Refusal::BadParameter)) {
+            answers = self.ask_about(RECEIPT, txids, presence, &|txid| json!([txid, false])).await?;
+        }
+        Ok(answers.into_iter().map(receipt).collect())
+    }
+
+    /// Returns the height of the block with a transaction that should exist, or `None` if it is in no block.
+    pub(crate) async fn height_of(&self, txid: Txid) -> Result<Option<u64>, RpcFailure> {
+        let status: Value = self.ask_expecting(FINALITY, json!([txid])).await?;
+        Ok(status.get("height").and_then(Value::as_u64))
+    }
+
+    pub(crate) async fn finality(&self, txid: &Txid) -> Result<api::Finality, RpcFailure> {
+        self.ask(FINALITY, json!([txid])).await.map(corrected)
+    }
+
+    /// Returns the status of a transaction once it is final or rejected.
+    pub(crate) async fn awaited_finality(&self, txid: &Txid, wait: Duration) -> Result<api::Finality, RpcFailure> {
+        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        self.ask(AWAITED_FINALITY, json!([txid, wait_ms])).await.map(corrected)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_payment_whose_money_it_has_spent_itself_is_committed() {
+        let txid = Txid([1; 32]);
+        let answer = json!({"txid": txid, "status": "rejected", "final": false, "never_final": true, "conflict": txid});
+        assert_eq!(corrected(serde_json::from_value(answer).unwrap()).status.status.as_str(), "committed");
+    }
+}
