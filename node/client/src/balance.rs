@@ -1,11 +1,10 @@
-//! The money of a set of addresses, and the search for a wallet's addresses. Both are the node's word.
+//! The money of a set of addresses. It is the node's word.
 
-use crate::host::{Host, lock};
+use crate::funded::Recheck;
 use crate::rpc::View;
-use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, RpcFailure};
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use timecoin_api as api;
 use timecoin_protocol::address::Owner;
 
@@ -65,10 +64,15 @@ impl Balance {
 #[derive(Clone, Debug)]
 pub(crate) struct Survey {
     pub(crate) balance: Balance,
-    /// The spendable units of each address.
-    pub(crate) spendable: Vec<u64>,
+    /// The spendable units of each address, or `None` if it has no money of any kind. Without a `height`, that may
+    /// also stand for money that is not spendable.
+    pub(crate) spendable: Vec<Option<u64>>,
+    /// The lowest tip that a part was read at. Nodes up to 0.5.0 do not say.
+    pub(crate) height: Option<u64>,
     /// Number of addresses up to and including the last one that has been used.
     pub(crate) used: usize,
+    /// Whether `used` counts all addresses that were emptied, which takes a node with all blocks.
+    pub(crate) shows_emptied: bool,
     pub(crate) view: View,
 }
 
@@ -91,15 +95,26 @@ impl Chain {
 
     /// Asks a node that is up to date, or else the one that lags least.
     pub(crate) async fn survey(&self, owners: &[Owner]) -> Result<Survey, Error> {
+        self.survey_wallet(None, owners, Recheck::All).await
+    }
+
+    /// Asks as [`survey`](Self::survey) does, with a wallet's [cache](crate::funded).
+    pub(crate) async fn survey_wallet(
+        &self,
+        cache: Option<PathBuf>,
+        owners: &[Owner],
+        recheck: Recheck,
+    ) -> Result<Survey, Error> {
+        let ask = || Box::pin(self.survey_cached(cache.clone(), owners, recheck));
         let mut turn = self.client().turn();
-        let mut best = self.survey_once(owners).await?;
+        let mut best = ask().await?;
         for _ in 1..self.client().node_count() {
             if self.ensure_recent(&best.view).is_ok() {
                 break;
             }
             self.client().leave(turn);
             turn = self.client().turn();
-            let next = self.survey_once(owners).await.ok();
+            let next = ask().await.ok();
             let is_better =
                 |next: &Survey| next.view.info.blocks > best.view.info.blocks || self.ensure_recent(&next.view).is_ok();
             best = next.filter(is_better).unwrap_or(best);
@@ -110,89 +125,5 @@ impl Chain {
     /// Asks the present node.
     pub(crate) async fn survey_once(&self, owners: &[Owner]) -> Result<Survey, RpcFailure> {
         self.client().survey(&self.addresses(owners), |view| self.ensure_same_network(view)).await
-    }
-
-    /// Returns the addresses that a wallet has in use, and their money.
-    ///
-    /// `derive` returns the wallet's first addresses, as many of the wanted number as it can. The
-    /// search covers `extent` of them, and at least [`GAP`] beyond the last used one.
-    pub(crate) async fn search(
-        &self,
-        counter: &Counter,
-        listed: usize,
-        extent: usize,
-        mut derive: impl FnMut(usize) -> Vec<Owner>,
-    ) -> Result<(Vec<Owner>, Survey), Error> {
-        let noted = counter.read(self.host()).await?;
-        let mut used = listed.max(noted.unwrap_or_default());
-        let mut wanted = if is_removed(Safeguard::FullSearch) { used + GAP } else { extent.max(used + GAP) };
-        loop {
-            let mut owners = derive(wanted.min(ADDRESSES_MAX));
-            let survey = self.survey(&owners).await?;
-            used = used.max(survey.used);
-            if owners.len() >= wanted && owners.len() < (used + GAP).min(ADDRESSES_MAX) {
-                wanted = 2 * used + GAP;
-                continue;
-            }
-            // A first search that finds nothing is repeated, since the node may have been wrong.
-            let is_new = noted.map_or(survey.used > 0, |noted| used > noted);
-            if is_new && self.ensure_recent(&survey.view).is_ok() {
-                // The note only saves time, and the directory may be read-only.
-                let _ = counter.raise(self.host(), |_| used).await;
-            }
-            owners.truncate(used);
-            return Ok((owners, survey));
-        }
-    }
-}
-
-/// The file that counts the addresses which a wallet has handed out or found in use. Without it,
-/// the wallet may be a restored one.
-///
-/// Counts are appended as lines that end with `;`, so that a torn one is not read as a smaller one.
-#[derive(Clone, Debug)]
-pub(crate) struct Counter(Option<PathBuf>);
-
-impl Counter {
-    /// Returns the counter of the wallet with this first address.
-    pub(crate) fn new(state: Option<&Path>, home: Owner) -> Self {
-        Self(state.map(|state| state.join(format!("{home}.used"))))
-    }
-
-    pub(crate) async fn read(&self, host: &dyn Host) -> Result<Option<usize>, Error> {
-        let Some(file) = self.0.clone() else { return Ok(None) };
-        let text = host.read(file).await?.unwrap_or_default();
-        let counts = text.lines().filter_map(|line| line.trim().strip_suffix(';')?.parse().ok());
-        Ok(counts.max().map(|count: usize| count.min(ADDRESSES_MAX)))
-    }
-
-    /// Raises the count to what `next` makes of the present one, and returns that.
-    pub(crate) async fn raise(&self, host: &dyn Host, next: impl FnOnce(usize) -> usize) -> Result<usize, Error> {
-        let Some(file) = self.0.clone() else { return Ok(next(0)) };
-        let claim = lock(host, file).await?;
-        let count = next(self.read(host).await?.unwrap_or_default());
-        claim.append(format!("\n{count};")).await?;
-        Ok(count)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::system::System;
-
-    /// Regression test: the beginning of 126 was read as 12, and a restored wallet missed its money.
-    #[tokio::test]
-    async fn a_torn_count_is_no_count() {
-        let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
-        let counter = Counter::new(Some(state.path()), Owner([1; 20]));
-        counter.raise(host, |_| 126).await.unwrap();
-        let file = counter.0.as_ref().unwrap();
-        let text = std::fs::read_to_string(file).unwrap();
-        assert_eq!((text.as_str(), counter.read(host).await.unwrap()), ("\n126;", Some(126)));
-        for length in (0..text.len()).rev() {
-            std::fs::write(file, &text[..length]).unwrap();
-            assert_eq!(counter.read(host).await.unwrap(), None);
-        }
     }
 }

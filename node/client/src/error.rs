@@ -18,7 +18,16 @@ pub(crate) const TRUST_CONTENT: &str = "a genesis hash and a header";
 /// Expected content of the files that remember a paid id, request, refund or list.
 pub(crate) const PAID_CONTENT: &str = "a payment";
 
-/// An error of the client. Only after [`NotFinal`](Self::NotFinal) may a payment still succeed.
+/// An error of the client.
+///
+/// If [`Wallet::pay`](crate::Wallet::pay) fails while an attempt of its order may still become final, even one of an
+/// earlier call, the error is [`NotFinal`](Self::NotFinal). There are two exceptions:
+///
+/// - [`Unfinished`](Self::Unfinished), [`AlreadyPaid`](Self::AlreadyPaid), [`PartlyPaid`](Self::PartlyPaid) and
+///   [`PaidByCopy`](Self::PaidByCopy) name a payment that has to be looked at first.
+/// - A wallet that cannot read its state directory does not know its attempts.
+///
+/// An error before that call, as from [`Chain::connect`](crate::Chain::connect), says nothing about any order.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -170,6 +179,16 @@ impl Error {
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn io(action: &'static str, path: impl AsRef<Path>) -> impl FnOnce(std::io::Error) -> Self {
         move |source| Self::Io { action, path: path.as_ref().to_owned(), source }
+    }
+
+    /// Returns the error for a state that this crate's own rules exclude.
+    pub(crate) fn internal(state: &str) -> Self {
+        Self::Limit(format!("internal error: {state}; please report this"))
+    }
+
+    /// Returns the message without its assurance that nothing was sent.
+    pub(crate) fn cause(&self) -> String {
+        self.to_string().replace("; nothing was sent", "")
     }
 
     /// Returns the error for a file of the wallet that cannot be understood.

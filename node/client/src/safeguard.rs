@@ -64,6 +64,12 @@ safeguards! {
     OwnTip,
     /// A payment that one node has listed, and the next does not know, is asked for again.
     AskAgain,
+    /// A failure names the attempt that may still pay its order.
+    LiveAttempt,
+    /// A search for addresses is complete only at a node that has all blocks.
+    SearchBlocks,
+    /// A list of the active addresses is complete only up to the height that came with it.
+    ActivityTip,
 }
 
 #[cfg(test)]

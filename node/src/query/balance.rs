@@ -27,11 +27,11 @@ pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<
     Ok((with_rewards(sums, reader, owner, state), is_whole))
 }
 
-/// Returns the sum of the owners' balances.
+/// Returns the sum of the owners' balances, and the positions of those with money or a transaction in the pool.
 ///
 /// # Errors
 /// Storage failed.
-pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, RpcError> {
+pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<(BalanceSum, Vec<usize>), RpcError> {
     let Pinned { state, chain, pool } = &*reader.pinned();
     let mut distinct = owners.to_vec();
     distinct.sort_unstable();
@@ -66,7 +66,8 @@ pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, Rpc
         used -= 1;
     }
     let spendable = owners.iter().map(|owner| active.get(owner).copied().unwrap_or_default()).collect();
-    Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, _more: () })
+    let funded = (0..).zip(owners).filter(|(_, owner)| active.contains_key(owner)).map(|(at, _)| at).collect();
+    Ok((BalanceSum { known_from: chain.known_from(), total, spendable, used, _more: () }, funded))
 }
 
 fn with_rewards(sums: Balance, reader: &Reader, owner: &Owner, state: &ChainState) -> Balance {

@@ -17,8 +17,9 @@ const COMPONENTS: &str = "#/components/schemas/";
 const UNITS: &str = "Units";
 
 /// The methods about money. Their objects and errors say whether the node is current.
-pub(super) const ABOUT_MONEY: [&str; 14] = [
+pub(super) const ABOUT_MONEY: [&str; 15] = [
     "explaintransaction",
+    "getactivity",
     "getaddresshistory",
     "getbalance",
     "getbalances",

@@ -6,8 +6,8 @@ use super::context::Context;
 use super::method::Args;
 use super::methods::define::{Details, cost, methods};
 use super::methods::{
-    addresses, chain, consensus, finality, headers, network, operator, outputs, pool, receipts, subscriptions,
-    transactions,
+    activity, addresses, chain, consensus, finality, headers, network, operator, outputs, pool, receipts,
+    subscriptions, transactions,
 };
 use super::param_schemas::schema_of;
 use super::schema::Schemas;
@@ -34,6 +34,7 @@ subjects![
     ("Headers and validators", headers),
     ("Outputs", outputs),
     ("Addresses", addresses),
+    ("Many addresses", activity),
     ("Pool", pool),
     ("Network", network),
     ("Operator", operator),

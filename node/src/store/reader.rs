@@ -333,6 +333,12 @@ impl ChainReader {
         Ok(Some(StoredTransaction { height, position, transaction, block }))
     }
 
+    /// Visits the owners that pay or are paid from the block `from` on, while `visit` returns `true`. Returns whether it
+    /// has visited all, which takes the summaries of all those blocks (D-35).
+    pub(crate) fn visit_active(&self, from: Height, visit: &mut dyn FnMut(Owner) -> bool) -> Result<bool, StoreError> {
+        Ok(self.known_from() <= from && StoreFile::Ledger.read(|| self.ledger().visit_active(from, visit))?)
+    }
+
     /// Returns the summary of a transaction in a history, unless an earlier program has indexed its block (D-35).
     pub(crate) fn summary(&self, height: Height, position: u32) -> Result<Option<Summary>, StoreError> {
         StoreFile::Ledger.read(|| self.ledger().summary(height, position))

@@ -30,12 +30,13 @@ async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     let height = async || client.call::<u64>("getblockcount", json!([])).await.unwrap();
     within("three epochs", async || (height().await > 3 * EPOCH_BLOCKS).then_some(())).await;
 
-    let command = |arguments: &[&str]| {
+    let command_of = |wallet: &Path, arguments: &[&str]| {
         let mut command = timecoin_harness::command(wallet);
         command.env_clear().env("HOME", home.path()).env("PATH", timecoin_harness::installed_path()).current_dir(&home);
         command.args(["--rpc", &url, "--mnemonic-file", "net/mnemonic.txt"]).args(arguments);
         command
     };
+    let command = |arguments: &[&str]| command_of(wallet, arguments);
     let run = |arguments: &[&str]| {
         let ran = output(&mut command(arguments));
         assert!(ran.status.success(), "{arguments:?}: {ran:?}");
@@ -62,14 +63,20 @@ async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     await_report(&pay());
     drop(watcher);
 
-    // Released wallets have no ids.
-    if !is_public {
+    // The wallets of the first two releases have no ids.
+    if run(&["send", "--help"]).contains("--id") {
         let link = run(&["request", PAYEE, "--amount", "2", "--reference", "order-17"]);
         let link = link.lines().last().unwrap();
         assert!(run(&["status", link]).starts_with("open"));
         let [paid, repeated] = [(); 2].map(|()| run(&["pay", link, "--id", "a"]));
         assert_eq!(paid.lines().next(), repeated.lines().next());
         assert!(run(&["status", link]).starts_with("paid: 2 of 2"));
+
+        // The new wallet continues with the state directory.
+        let payout = ["send", PAYEE, "3", "--id", "b"];
+        let paid = run(&payout);
+        let repeated = output(&mut command_of(&support::timed().with_file_name("time-cli"), &payout));
+        assert_eq!(String::from_utf8_lossy(&repeated.stdout).lines().next(), paid.lines().next(), "{repeated:?}");
     }
     assert!(cluster.stop().await);
 }

@@ -75,28 +75,6 @@ async fn greet(client: &Client, known: Option<&Genesis>) -> Result<(View, Genesi
     client.genesis().await
 }
 
-/// Turns from a node that is not current to one of the same network that is, and returns its state.
-/// Stays if there is none.
-async fn prefer_current(client: &Client, view: View) -> View {
-    if !view.info.initialblockdownload {
-        return view;
-    }
-    let first = client.node();
-    for _ in 1..client.node_count() {
-        client.leave(client.turn());
-        if let Ok(next) = client.view().await
-            && next.info.genesis_hash == view.info.genesis_hash
-            && !next.info.initialblockdownload
-        {
-            return next;
-        }
-    }
-    while client.node() != first {
-        client.leave(client.turn());
-    }
-    view
-}
-
 impl Chain {
     /// Connects to the first of the client's nodes that is on the expected network, and current if any is.
     ///
@@ -121,7 +99,7 @@ impl Chain {
         let mut others = client.node_count() - 1;
         loop {
             let (view, genesis) = greet(&client, known.as_ref()).await?;
-            let view = prefer_current(&client, view).await;
+            let view = client.prefer(view, &|view| !view.info.initialblockdownload).await;
             let trust = trust_for(genesis.network).await?;
             match Self::accept(client.clone(), trust, view, genesis).await {
                 Err(Error::OtherNetwork { .. } | Error::Unproven { .. }) if others > 0 => others -= 1,

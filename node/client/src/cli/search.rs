@@ -5,10 +5,12 @@ use super::output::Output;
 use super::source::{Connected, Keys, WalletSource};
 use super::state::{State, counter};
 use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
-use crate::balance::{ADDRESSES_MAX, Counter, GAP, Survey};
+use crate::balance::{ADDRESSES_MAX, GAP, Survey};
+use crate::funded::Recheck;
 use crate::history::date;
-use crate::host::Task;
+use crate::host::{Host, Task};
 use crate::rpc::View;
+use crate::search::Counter;
 use crate::wallet::{UnlockedWallet, read_address};
 use crate::watch::Addresses;
 use crate::{Chain, Client, Error};
@@ -97,15 +99,17 @@ impl WalletSource {
         // The keystore may have handed out any address of a watch-only wallet.
         let extent = match (is_thorough || matches!(file, WalletFile::WatchOnly(_)), is_first) {
             (false, true) if needs_no_passphrase => known_count,
-            (false, false) => 0,
+            (false, false) => counter.extent(chain.host(), file.count(), ADDRESSES_MAX).await?.min(known_count),
             _ => ADDRESSES_MAX,
         };
-        let (mut owners, mut survey) = chain.search(&counter, file.count(), extent, &mut derive).await?;
+        let recheck = if is_thorough { Recheck::All } else { Recheck::Funded };
+        let (mut owners, mut survey) = chain.search(&counter, file.count(), extent, recheck, &mut derive).await?;
         if is_first && survey.used == 0 && extent < ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {
-            (owners, survey) = chain.search(&counter, file.count(), ADDRESSES_MAX, &mut derive).await?;
+            (owners, survey) = chain.search(&counter, file.count(), ADDRESSES_MAX, recheck, &mut derive).await?;
         }
-        if let Some(blocks) = survey.view.missing_blocks()
-            && survey.balance.is_empty()
+        if !survey.balance.is_empty() {
+            warn_if_unsearched(chain.host(), &file, &counter, known.len(), output).await?;
+        } else if let Some(blocks) = survey.view.missing_blocks()
             && survey.spendable.len() < ADDRESSES_MAX
         {
             output.warn(&format!(
@@ -116,6 +120,40 @@ impl WalletSource {
         }
         Ok(Found { chain, owners, survey })
     }
+}
+
+/// Notes that a wallet needs no search if `wallet create` has made its state directory.
+///
+/// That command counts one address, and it and `address new` derive fewer ahead than an import or a search does. This
+/// tells the new wallets of all versions from restored ones, whose search may have been incomplete.
+pub(super) async fn recognize_created(host: &dyn Host, file: &WalletFile, state: Option<&State>) -> Result<(), Error> {
+    let counter = counter(state, file.home()?);
+    let ahead = file.count() + 1..=(2 * (file.count() + GAP)).min(ADDRESSES_MAX - 1);
+    if matches!(file, WalletFile::Keystore(_))
+        && counter.searched(host).await? == 0
+        && counter.first(host).await? == Some(1)
+        && ahead.contains(&file.known_owners(state)?.len())
+    {
+        // The note only saves time.
+        let _ = counter.note_searched(host, ADDRESSES_MAX).await;
+    }
+    Ok(())
+}
+
+/// Warns if a restored keystore may have used addresses beyond the `known` ones, which only its passphrase gives.
+pub(super) async fn warn_if_unsearched(
+    host: &dyn Host,
+    file: &WalletFile,
+    counter: &Counter,
+    known: usize,
+    output: Output,
+) -> Result<(), Error> {
+    if matches!(file, WalletFile::Keystore(_)) && known < ADDRESSES_MAX && counter.searched(host).await? == 0 {
+        output.warn(&format!(
+            "this covers the wallet's first {known} addresses; if it was restored, run `time-cli balance --search` once"
+        ));
+    }
+    Ok(())
 }
 
 /// Size and date of files, to notice a change.
@@ -189,7 +227,7 @@ impl Addresses for LiveAddresses {
             let shared = self.clone();
             let read = tokio::task::spawn_blocking(move || shared.read()).await;
             let (mut known, listed) = read.map_err(|error| Error::input(error.to_string()))??;
-            known.truncate(listed.max(self.counter.read(self.client.host()).await?.unwrap_or_default()) + GAP);
+            known.truncate(self.counter.extent(self.client.host(), listed, ADDRESSES_MAX).await?);
             Ok(known)
         })
     }

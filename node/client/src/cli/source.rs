@@ -2,6 +2,7 @@
 
 use super::node_args::NodeArgs;
 use super::output::Output;
+use super::search::recognize_created;
 use super::state::{State, counter, home, make_writable};
 use super::terminal::{read_phrase, unlock};
 use super::wallet_file::WalletFile;
@@ -14,6 +15,7 @@ use clap::Args;
 use std::cell::RefCell;
 use std::path::PathBuf;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
 
@@ -115,6 +117,7 @@ impl WalletSource {
         let mut likely = None;
         if let Some(file) = &file {
             let state = self.state(file.home()?, file.network())?;
+            recognize_created(client.host(), file, state.as_ref()).await?;
             likely = Trust { file: state.map(|state| state.trust_file()), ..Trust::default() }
                 .remembered(client.host())
                 .await?;
@@ -147,7 +150,8 @@ impl WalletSource {
             Ok(trust)
         };
         let chain = Chain::connect_by_kind(client.clone(), likely, &trust_for).await?;
-        let (keys, home, state, is_pinned) = found.take().ok_or(Error::Busy)?;
+        let (keys, home, state, is_pinned) =
+            found.take().ok_or_else(|| Error::internal("the connection has no wallet"))?;
         let now = chain.network().genesis_hash;
         match (chain.before, given.genesis) {
             (None, None) if is_pinned => {
@@ -233,6 +237,32 @@ impl WalletSource {
 
     /// Unlocks the wallet for a payment that may have an id.
     pub async fn open_for(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
+        let wallet = self.unlock_for(id, node, output).await;
+        if wallet.is_err() {
+            for txid in self.live_attempts(id, node, output).await.unwrap_or_default() {
+                output.warn(&format!("the earlier payment {txid} is unfinished, and may still become final"));
+            }
+        }
+        wallet
+    }
+
+    /// Returns a keystore's unfinished payments with this id, or those without one. It needs no node and no passphrase.
+    async fn live_attempts(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Option<Vec<Txid>> {
+        let client = node.client(output).ok()?;
+        let file = self.read().ok()?;
+        let home = file.home().ok()?;
+        let state = self.state(home, file.network()).ok()??;
+        let trust = Trust { file: Some(state.trust_file()), ..Trust::default() };
+        let genesis = trust.remembered(client.host()).await.ok()??.genesis;
+        let mut journal = Journal::new(client, state.path, genesis, home);
+        journal.others = state.others;
+        let mut records = journal.peek().await.ok()?.records;
+        records.retain(|record| record.facts.id.as_deref() == id && (id.is_some() || !record.facts.reported));
+        let live = records.iter().filter(|record| !record.is_foreign && !record.live().is_empty());
+        Some(live.filter_map(|record| Some(record.latest()?.txid())).collect())
+    }
+
+    async fn unlock_for(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
         let Connected { chain, keys, state, .. } = self.connect(node, output).await?;
         let state = state.filter(|state| id.is_none() || !state.is_temporary).ok_or_else(|| {
             Error::input("nothing was sent, since the payment could not be remembered; name a writable --state-dir")

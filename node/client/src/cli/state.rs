@@ -1,9 +1,9 @@
 //! Finds a wallet's state directory, and the other ones that it may have used.
 
 use crate::Error;
-use crate::balance::Counter;
 use crate::chain::TRUST_FILE;
 use crate::platform::{create_private_directory, open_lock_file, temporary_directory};
+use crate::search::Counter;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::Owner;
 

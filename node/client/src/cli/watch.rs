@@ -2,7 +2,7 @@
 
 use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::LiveAddresses;
+use super::search::{LiveAddresses, recognize_created, warn_if_unsearched};
 use super::source::{Connected, Keys, WalletSource};
 use super::state::counter;
 use super::wallet_file::owners_of;
@@ -87,7 +87,7 @@ impl WatchArgs {
         }
         if !source.is_keystore() {
             let Connected { chain, keys: Keys::Given(keys), .. } = source.connect(node, output).await? else {
-                return Err(Error::Busy);
+                return Err(Error::internal("the options name no keys"));
             };
             return Ok((
                 Watcher::of_wallet(client, Arc::new(owners_of(&keys)), chain.network().kind, &self.progress),
@@ -97,8 +97,13 @@ impl WatchArgs {
         let file = source.read()?;
         let (home, kind) = (file.home()?, file.network());
         let state = source.state(home, kind)?;
-        if !self.progress.exists() && counter(state.as_ref(), home).read(client.host()).await?.is_none() {
+        let counter = counter(state.as_ref(), home);
+        if !self.progress.exists() && counter.read(client.host()).await?.is_none() {
             source.find(None, false, node, output).await?;
+        } else {
+            recognize_created(client.host(), &file, state.as_ref()).await?;
+            warn_if_unsearched(client.host(), &file, &counter, file.known_owners(state.as_ref())?.len(), output)
+                .await?;
         }
         let addresses = LiveAddresses::new(client.clone(), source.file()?, state, home);
         Ok((Watcher::of_wallet(client, Arc::new(addresses.clone()), kind, &self.progress), Some(addresses)))

@@ -8,6 +8,7 @@
 //! Nodes up to 0.4.0 name no tip, so their lists count as complete only well below the height from a separate call.
 
 use super::{Entry, Extent};
+use crate::funded::flagged;
 use crate::rpc::{Backoff, Dialect, PageRequest, Tip, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error};
@@ -100,14 +101,6 @@ impl Tip {
         }
         Some(Self { total: total.and_then(|total| total.try_into().ok()), ..lowest })
     }
-
-    /// Returns the state of a page's node, as far as the page shows it.
-    fn view(self, mut view: View) -> View {
-        view.info.genesis_hash = self.genesis_hash;
-        view.info.blocks = Height(self.height);
-        view.info.time_ms = view.info.time_ms.min(self.time_ms);
-        view
-    }
 }
 
 impl<'a> Query<'a> {
@@ -131,8 +124,23 @@ impl<'a> Query<'a> {
 }
 
 impl Chain {
-    /// Returns the transactions that a node lists.
+    /// Returns the transactions that a node lists. Of many addresses, it asks only about the [active](crate::funded) ones.
     pub(crate) async fn list(&self, query: Query<'_>) -> Result<Listing, Error> {
+        // A total needs the addresses without new transactions too.
+        let from = if query.wants_total { 0 } else { query.from };
+        let active = self.active(query.owners, from, query.tip_min).await?;
+        let owners = active.as_ref().map(|active| flagged(query.owners, &active.flags));
+        let mut listing = self.list_each(Query { owners: owners.as_deref().unwrap_or(query.owners), ..query }).await?;
+        if let Some(active) = active.filter(|_| !is_removed(Safeguard::ActivityTip)) {
+            // A later block may pay an address that was left out.
+            listing.tip = listing.tip.map(|tip| if active.tip.height < tip.height { active.tip } else { tip });
+            listing.view = listing.view.merge(active.view);
+        }
+        Ok(listing)
+    }
+
+    /// Asks about each of the query's addresses.
+    async fn list_each(&self, query: Query<'_>) -> Result<Listing, Error> {
         let mut dialect = Dialect::default();
         loop {
             match self.list_in(dialect, query).await {

@@ -178,6 +178,21 @@ impl Journal {
         Ok(open)
     }
 
+    /// Reads the journal without its lock. No record is claimed, since a retry would take that for a running payment,
+    /// and begin a second one. So all of them seem to be running.
+    pub(crate) async fn peek(&self) -> Result<Open<'_>, Error> {
+        let directories = self.directories().await?;
+        let mut records = Vec::new();
+        for (directory, is_foreign) in &directories {
+            for name in self.host().list(directory.join("open")).await?.iter().filter(|name| !name.starts_with('.')) {
+                let path = directory.join("open").join(name);
+                let text = self.host().read(path.clone()).await?;
+                records.extend(text.map(|text| Record::new(path, None, *is_foreign, &text)));
+            }
+        }
+        Ok(Open { records, journal: self, directories, _locks: Vec::new() })
+    }
+
     /// Locks this journal and all others that have records, or none. Returns the locks and the
     /// directories of the records.
     async fn try_lock(

@@ -176,6 +176,16 @@ impl Record {
         }
     }
 
+    /// Returns whether an order with the same contents may be a retry of this payment.
+    pub(crate) fn may_be_repeated_by(&self, order: &Order, key: &str) -> bool {
+        self.is_for(order, key) && (!self.facts.reported || order.is_once() && !order.again)
+    }
+
+    /// Returns whether an order continues this payment, once no process is working on that.
+    pub(crate) fn is_resumed_by(&self, order: &Order, key: &str) -> bool {
+        self.facts.id == order.id && (order.id.is_some() || self.may_be_repeated_by(order, key))
+    }
+
     /// Makes the record that of an order.
     pub(crate) fn assign(&mut self, order: &Order) {
         self.facts.id.clone_from(&order.id);
@@ -197,7 +207,7 @@ impl Record {
     /// Saves the facts, and a new attempt if one is given. Only then may that be sent.
     pub(crate) async fn save(&mut self, attempt: Option<Transaction>) -> Result<(), Error> {
         let lines = self.add(attempt);
-        self.claim.as_ref().ok_or(Error::Busy)?.append(lines).await
+        self.claim.as_ref().ok_or_else(|| Error::internal("a record is not claimed"))?.append(lines).await
     }
 
     /// Marks the payment as reported. If this fails or is dropped, the caller gets no result, so the
@@ -209,7 +219,7 @@ impl Record {
                 drop(self.1.take().map(|line| self.0.append(line)));
             }
         }
-        let claim = self.claim.as_deref().ok_or(Error::Busy)?;
+        let claim = self.claim.as_deref().ok_or_else(|| Error::internal("a record is not claimed"))?;
         let mut undo = Undo(claim, Some(format!("\n{}", json!(self.facts))));
         self.facts.reported = true;
         claim.append(format!("\n{}", json!(self.facts))).await?;

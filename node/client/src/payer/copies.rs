@@ -7,6 +7,7 @@ use super::step::{Observer, Run, Step};
 use super::wallet::Wallet;
 use crate::Error;
 use crate::balance::GAP;
+use crate::funded::FEW_ADDRESSES;
 use crate::history::{Entry, Extent, Listing, Query};
 use crate::journal::{Author, Open, Record};
 use crate::order::{Kind, key_of, keys_paid_by};
@@ -160,7 +161,7 @@ impl Search<'_> {
         if gap.is_some() {
             progress.lacks_below = progress.lacks_below.max(listing.first_block());
         }
-        let is_worth_saving = gap.is_some() || listing.entries.len() >= SAVE_AFTER;
+        let is_worth_saving = gap.is_some() || listing.entries.len() >= SAVE_AFTER || self.has_many_addresses();
         let doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
@@ -195,7 +196,14 @@ impl Search<'_> {
         Ok(Fits { finals, pending: fit.map(|body| body.txid()), doubt })
     }
 
+    /// Returns whether the search reads the activity of all addresses on the chain, which grows with each block.
+    const fn has_many_addresses(&self) -> bool {
+        self.addresses + GAP > FEW_ADDRESSES
+    }
+
     async fn list(&self, from: u64) -> Result<Listing, Error> {
+        // Only a list with a first block is narrowed to the active addresses.
+        let from = from.max(self.has_many_addresses().into());
         // A copy may have paid from a later address.
         let owners = self.wallet.keys.owners(self.addresses + GAP);
         self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(&owners, Extent::ALL) }).await

@@ -6,6 +6,7 @@
 use super::step::{Earlier, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::balance::GAP;
+use crate::funded::FEW_ADDRESSES;
 use crate::history::{Cutoff, Entry, Extent, Query, Sighting, income};
 use crate::journal::{Open, Record};
 use crate::order::{Kind, refunded_by};
@@ -30,7 +31,7 @@ fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
 pub(super) type Doubted<T> = (T, Option<Error>);
 
 /// Returns whether an order pays a request, and must not pay it again.
-fn is_guarded_request(order: &Order) -> bool {
+pub(super) fn is_guarded_request(order: &Order) -> bool {
     order.kind == Kind::Once && !order.again
 }
 
@@ -73,10 +74,20 @@ impl Wallet {
         owners.extend((order.kind == Kind::Once && !owners.contains(&payee)).then_some(payee));
         let count = if is_strict { usize::MAX } else { SEARCHED_MAX };
         let extent = Extent { count, since_ms: order.since_ms, rewards: false };
-        let query = Query { memo: &order.memo, ..Query::new(&owners, extent) };
-        let (listing, cutoff) = match order.kind {
-            Kind::Once => self.chain.list_for_request(payee, order.since_ms, query).await?,
-            _ => (self.chain.list(query).await?, Cutoff::default()),
+        // Every payment of interest is in the payee's history too. That does not say which are own, so all of its
+        // entries have to be read, and it is used only if they are few.
+        let mut by_payee = owners.len() > FEW_ADDRESSES;
+        let (listing, cutoff) = loop {
+            let listed = if by_payee { std::slice::from_ref(&payee) } else { &owners };
+            let query = Query { memo: &order.memo, ..Query::new(listed, extent) };
+            let (listing, cutoff) = match order.kind {
+                Kind::Once => self.chain.list_for_request(payee, order.since_ms, query).await?,
+                _ => (self.chain.list(query).await?, Cutoff::default()),
+            };
+            if !by_payee || listing.entries.len() <= INCOMING_MAX {
+                break (listing, cutoff);
+            }
+            by_payee = false;
         };
         let from_ms = if order.kind == Kind::Once { cutoff.from_ms } else { order.since_ms };
         if is_strict {
@@ -89,7 +100,8 @@ impl Wallet {
             _ => 0,
         };
         let mut incoming = 0..incoming_max;
-        let is_wanted = |entry: &&Entry| entry.spent != Some(0) || entry.is_final() && incoming.next().is_some();
+        let is_wanted =
+            |entry: &&Entry| by_payee || entry.spent != Some(0) || entry.is_final() && incoming.next().is_some();
         let entries = listing.entries.iter().filter(is_wanted).collect();
         let mut sightings = run.sightings.check(&self.chain, entries, &order.memo).await?;
         sightings.retain(|seen| {

@@ -3,6 +3,8 @@
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::account::{Unspent, limits, unspent};
+use crate::balance::Survey;
+use crate::funded::{FEW_ADDRESSES, Recheck};
 use crate::history::payers;
 use crate::journal::{Known, Open, Record, Stage};
 use crate::order::Kind;
@@ -27,6 +29,8 @@ const CANDIDATES: usize = 300;
 const PAGE_MAX: usize = 10_000;
 /// Number of addresses up to which all are asked for their coins. They fit one request.
 const ASKED_MAX: usize = 90;
+/// Number of a larger wallet's richest addresses that a payment tries first.
+const RICHEST: usize = 16;
 
 /// Coins and prices, as a node states them.
 pub(super) struct Offer {
@@ -39,6 +43,14 @@ pub(super) struct Offer {
     pub(super) limits: Limits,
 }
 
+impl Offer {
+    /// Returns the coins that a run may spend.
+    fn free(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> Vec<Coin> {
+        let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
+        self.coins.iter().filter(is_free).copied().collect()
+    }
+}
+
 impl Chain {
     /// Returns all coins that these owners can spend, according to a node. It needs no keys.
     ///
@@ -48,7 +60,7 @@ impl Chain {
         let mut coins = Vec::new();
         let survey = self.survey(owners).await?;
         self.stated_balance(&survey)?;
-        for (owner, _) in owners.iter().zip(survey.spendable).filter(|(_, units)| *units > 0) {
+        for (owner, _) in owners.iter().zip(survey.spendable).filter(|(_, units)| *units > Some(0)) {
             let outputs = unspent(self.client(), owner, self.network().kind).await?;
             coins.extend(outputs.iter().filter_map(|output| output.coin(*owner)));
         }
@@ -97,12 +109,12 @@ impl Wallet {
 
     /// Chooses coins without regard to other payments.
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
-        let offer = self.offer(run, None, 0).await?;
+        let offer = self.offer(run, None, &BTreeSet::new()).await?;
         let target = target(run.order, &run.order.outputs, &offer)?;
         let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
             // The offer has only the largest coins.
             Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
-                match Amount(self.chain.survey(&run.owners).await?.balance.spendable) {
+                match Amount(self.survey(run, Recheck::Funded).await?.balance.spendable) {
                     available if available < needed => Err(SelectionError::Insufficient { needed, available }),
                     _ => choose_all(None, &offer.coins, target)
                         .and_then(|most| Err(SelectionError::TooManyPieces { possible: most.paid() })),
@@ -113,22 +125,41 @@ impl Wallet {
         Ok(selection.map_err(BuildError::from)?)
     }
 
-    /// Asks for the wallet's largest coins, and `more` besides.
-    pub(super) async fn offer(&self, run: &Run<'_>, resumed: Option<&Record>, more: usize) -> Result<Offer, Error> {
-        let count = (CANDIDATES + more + run.merged.len()).min(PAGE_MAX);
-        let mut funded: Vec<(Owner, u64)> = run.owners.iter().map(|owner| (*owner, 1)).collect();
+    async fn survey(&self, run: &Run<'_>, recheck: Recheck) -> Result<Survey, Error> {
+        self.chain.survey_wallet(self.counter.cache(), &run.owners, recheck).await
+    }
+
+    /// Asks for the wallet's largest coins, with enough besides the `reserved` ones.
+    pub(super) async fn offer(
+        &self,
+        run: &Run<'_>,
+        resumed: Option<&Record>,
+        reserved: &BTreeSet<OutPoint>,
+    ) -> Result<Offer, Error> {
+        let count = (CANDIDATES + reserved.len() + run.merged.len()).min(PAGE_MAX);
+        let mut funded: Vec<(Owner, Option<u64>)> = run.owners.iter().map(|owner| (*owner, None)).collect();
+        let mut asked = count;
         if funded.len() > ASKED_MAX {
-            funded = run.owners.iter().copied().zip(self.chain.survey_once(&run.owners).await?.spendable).collect();
-            funded.retain(|(_, units)| *units > 0);
+            let survey = Box::pin(self.chain.survey_cached(self.counter.cache(), &run.owners, Recheck::Active)).await?;
+            funded = run.owners.iter().copied().zip(survey.spendable).filter(|(_, units)| *units > Some(0)).collect();
             funded.sort_by_key(|(_, units)| Reverse(*units));
+            if !matches!(run.order.kind, Kind::Everything | Kind::Merge) {
+                asked = (RICHEST + reserved.len()).min(count);
+            }
         }
-        let mut owners: Vec<Owner> = funded.iter().take(count).map(|(owner, _)| *owner).collect();
-        let earlier = resumed.and_then(|record| record.live().first()).map(|attempt| payers(&attempt.body));
-        owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
-        owners.sort();
-        owners.dedup();
-        let offer = self.chain.coins_and_prices(&owners, count).await?;
-        Ok(Offer { is_whole: offer.is_whole && funded.len() <= count, ..offer })
+        loop {
+            let mut owners: Vec<Owner> = funded.iter().take(asked).map(|(owner, _)| *owner).collect();
+            let earlier = resumed.and_then(|record| record.live().first()).map(|attempt| payers(&attempt.body));
+            owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
+            owners.sort();
+            owners.dedup();
+            let offer = self.chain.coins_and_prices(&owners, count).await?;
+            let suffices = |target| choose_with(None, &offer.free(run, reserved), target).is_ok();
+            if asked >= count.min(funded.len()) || target(run.order, &run.order.outputs, &offer).is_ok_and(suffices) {
+                return Ok(Offer { is_whole: offer.is_whole && funded.len() <= asked, ..offer });
+            }
+            asked = count;
+        }
     }
 
     /// Returns the next attempt of an order, or `None` to send the last one again.
@@ -140,16 +171,14 @@ impl Wallet {
         outputs: Vec<Output>,
         offer: Offer,
     ) -> Result<ControlFlow<Step, Option<Transaction>>, Error> {
-        let reserved = reserved(open);
         let anchor = anchor(resumed);
         let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
         if anchor.is_some() && first.is_none() {
             // The node does not offer the coin, probably because it has the last attempt.
             return Ok(Continue(None));
         }
-        let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
-        let free: Vec<Coin> =
-            offer.coins.iter().filter(is_free).filter(|coin| Some(**coin) != first).copied().collect();
+        let mut free = offer.free(run, &reserved(open));
+        free.retain(|coin| Some(*coin) != first);
         let doubtful = coins_of(open, |_| true);
         let target = target(run.order, &outputs, &offer)?;
         let selection = match select(run, first, &free, &doubtful, target) {
@@ -163,7 +192,7 @@ impl Wallet {
         };
         let takes_all = offer.is_whole && selection.coins.len() == free.len() + first.iter().len();
         if run.order.kind == Kind::Everything && run.order.id.is_some() && !takes_all {
-            let all = Amount(self.chain.survey_once(&run.owners).await?.balance.spendable);
+            let all = Amount(self.survey(run, Recheck::Funded).await?.balance.spendable);
             return Ok(Break(Step::Scattered(all, SelectionError::TooManyPieces { possible: selection.paid() })));
         }
         let spare = free.iter().filter(|coin| !selection.coins.contains(coin)).map(|coin| coin.amount);
@@ -199,7 +228,7 @@ impl Wallet {
         if !run.is_searched && self.keys.can_grow() {
             return Ok(Step::Search);
         }
-        let survey = self.chain.survey(&run.owners).await?;
+        let survey = self.survey(run, Recheck::Funded).await?;
         let drafts = || open.records.iter().filter(|record| record.is_idle() && record.facts.stage == Stage::Reserved);
         let is_held = |coin: &&Coin| drafts().flat_map(Record::coins).any(|held| held == coin.outpoint);
         let held = offer.coins.iter().filter(is_held).fold(0_u64, |sum, coin| sum.saturating_add(coin.amount.units()));
@@ -218,6 +247,12 @@ impl Wallet {
             return Ok(Step::Wait(lie.unwrap_or(Error::Busy)));
         }
         self.chain.ensure_recent(&survey.view)?;
+        // The cache may stem from a node that was wrong. This renews it for the next try.
+        if run.owners.len() > FEW_ADDRESSES
+            && self.survey(run, Recheck::All).await?.balance.spendable.saturating_sub(held) >= needed
+        {
+            return Ok(Step::Wait(Error::Busy));
+        }
         match drafts().next() {
             Some(draft) if survey.balance.spendable >= needed => {
                 Err(unfinished(draft, "holds the coins that this one needs"))

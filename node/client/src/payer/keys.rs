@@ -95,6 +95,11 @@ impl Keyring {
         self.phrase.is_some() || self.derived(0).owners.len() > self.listed
     }
 
+    /// Returns the number of addresses that the wallet can have.
+    pub(super) fn capacity(&self) -> usize {
+        if self.phrase.is_some() { ADDRESSES_MAX } else { self.derived(0).owners.len().min(ADDRESSES_MAX) }
+    }
+
     pub(super) fn can_sign(&self) -> bool {
         self.signer.is_some() || !self.derived(0).secret.is_empty()
     }

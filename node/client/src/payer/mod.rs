@@ -11,6 +11,7 @@
 //! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
 //! | `funding` | coins and the transaction |
 //! | `prepare` | the next step, under the journal's lock |
+//! | `live` | the result of a call that fails while an attempt lives |
 //! | `run` | sending and reporting |
 //! | `unfinished` | listing, cancelling and submitting |
 //! | `vouchers` | links that carry money |
@@ -20,6 +21,7 @@ mod copies;
 mod earlier;
 mod funding;
 mod keys;
+mod live;
 mod prepare;
 mod queue;
 mod run;

@@ -28,11 +28,6 @@ fn must_follow(order: &Order, key: &str, record: &Record) -> bool {
         || order.is_once() && (record.is_for(order, key) || record.facts.topic == order.topic())
 }
 
-/// Returns whether an order with the same contents may be a retry of a record.
-fn may_repeat(order: &Order, key: &str, record: &Record) -> bool {
-    record.is_for(order, key) && (!record.facts.reported || order.is_once() && !order.again)
-}
-
 impl Wallet {
     /// Resumes or begins the payment of an order. The journal is read before the coins, since a payment leaves it only
     /// after a node knows it.
@@ -58,7 +53,7 @@ impl Wallet {
         }
         // The coins come before the searches, at each try. If a copy pays this order too late to be
         // found, both then choose from the same coins, and their payments conflict.
-        let offer = Box::pin(self.offer(run, resumed.as_ref(), reserved(&open).len())).await?;
+        let offer = Box::pin(self.offer(run, resumed.as_ref(), &reserved(&open))).await?;
         let (copied, sightings) =
             join(Box::pin(self.find_copied(run, &open, resumed.as_ref())), Box::pin(self.look_up(run))).await;
         let (sightings, doubt) = sightings?;
@@ -116,10 +111,7 @@ impl Wallet {
         key: &str,
         open: &mut Open<'_>,
     ) -> Result<ControlFlow<Step, Option<Record>>, Error> {
-        let is_own = |record: &Record| {
-            record.is_idle() && record.facts.id == order.id && (order.id.is_some() || may_repeat(order, key, record))
-        };
-        let record = open.take(is_own);
+        let record = open.take(|record| record.is_idle() && record.is_resumed_by(order, key));
         if let Some(id) = &order.id {
             let done = open.payment_of_id(id).await?;
             let bound = done.as_ref().map(|done| &done.key).or(record.as_ref().map(|record| &record.facts.key));
@@ -189,7 +181,7 @@ fn refuse_doubt(order: &Order, key: &str, open: &Open<'_>) -> Result<(), Error> 
         let has_same_id = order.id.is_some() && record.facts.id == order.id;
         // Two ids tell two equal payments apart, but a request is paid once.
         let is_told_apart = order.id.is_some() && record.facts.id.is_some() && order.kind != Kind::Once;
-        if !has_same_id && (order.again || is_told_apart || !may_repeat(order, key, record)) {
+        if !has_same_id && (order.again || is_told_apart || !record.may_be_repeated_by(order, key)) {
             continue;
         }
         return Err(match (record.paid(), &record.facts.id) {

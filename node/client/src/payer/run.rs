@@ -39,6 +39,10 @@ enum End {
     Scattered(Amount, SelectionError),
 }
 
+fn no_attempt() -> Error {
+    Error::internal("a payment has no transaction")
+}
+
 impl Wallet {
     /// Pays, and returns once the payment's receipt has been checked. Coins are merged first if the
     /// payment needs more than fit a transaction.
@@ -49,7 +53,8 @@ impl Wallet {
     /// [`Observer::paid`], if a crash can lose the result.
     ///
     /// # Errors
-    /// [`Error::NotFinal`] if the outcome is unknown. After other errors this call paid nothing.
+    /// [`Error::NotFinal`] if the outcome is unknown, also that of an earlier call with this order. [`Error`] says
+    /// what the others mean for the order.
     pub async fn pay(&self, order: &Order) -> Result<Paid, Error> {
         self.pay_observed(order, &mut ()).await
     }
@@ -65,11 +70,16 @@ impl Wallet {
         if order.cosigner().is_some() && order.validator.is_none() && self.keys.signer.is_none() {
             return Err(Error::input("the validator must sign its bond; give its key, or use --unsigned FILE"));
         }
-        let result = Box::pin(self.pay_after_merging(order, observer)).await;
-        if result.is_err() {
-            // A retry by another process must find the record released.
-            self.journal.flush().await;
-        }
+        let (error, unsigned) = match Box::pin(self.start(order)).await {
+            Ok(mut run) => match Box::pin(self.pay_after_merging(&mut run, observer)).await {
+                Ok(paid) => return Ok(paid),
+                Err(error) => (error, run.unsigned),
+            },
+            Err(error) => (error, None),
+        };
+        let result = Box::pin(self.after_failure(order, error, unsigned, observer)).await;
+        // A retry by another process must find the record released.
+        self.journal.flush().await;
         result
     }
 
@@ -106,16 +116,15 @@ impl Wallet {
         Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions, remarks)
     }
 
-    async fn pay_after_merging(&self, order: &Order, observer: &mut impl Observer) -> Result<Paid, Error> {
-        let mut run = self.start(order).await?;
+    async fn pay_after_merging(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<Paid, Error> {
         let mut gathered = Amount::ZERO;
         loop {
-            let needed = match self.drive(&mut run, observer).await? {
+            let needed = match self.drive(run, observer).await? {
                 End::Scattered(needed, _) => needed,
                 End::Paid(paid) => return Ok(paid),
-                End::Draft(_) => return Err(Error::Busy),
+                End::Draft(_) => return Err(Error::internal("a payment has ended as a draft")),
             };
-            let merge = Box::pin(self.merge(&mut run, needed)).await?;
+            let merge = Box::pin(self.merge(run, needed)).await?;
             let made = merge.body.output_sum().unwrap_or_default();
             gathered = Amount(gathered.units().saturating_add(made.units()));
             observer.merged(&merge, gathered.min(needed), needed);
@@ -142,7 +151,9 @@ impl Wallet {
                 return Err(BuildError::FeeTooHigh { paid: needed, fee, max }.into());
             }
         }
-        let End::Paid(paid) = self.drive(&mut merging, &mut ()).await? else { return Err(Error::Busy) };
+        let End::Paid(paid) = self.drive(&mut merging, &mut ()).await? else {
+            return Err(Error::internal("a merge has paid nothing"));
+        };
         run.merged.insert(OutPoint { txid: paid.txid, index: 0 });
         run.unusable.extend(paid.body.outpoints());
         run.fees = Amount(run.fees.units().saturating_add(paid.body.fee().unwrap_or_default().units()));
@@ -182,7 +193,7 @@ impl Wallet {
                     None => continue,
                 },
                 Step::Send { record, .. } if run.is_draft => {
-                    return record.latest().cloned().map(End::Draft).ok_or(Error::Busy);
+                    return record.latest().cloned().map(End::Draft).ok_or_else(no_attempt);
                 }
                 Step::Send { record, is_repeated, has_others } => {
                     let turn = run.takes_last_coins.then_some(turn);
@@ -237,7 +248,10 @@ impl Wallet {
         observer: &mut impl Observer,
     ) -> Result<Result<Paid, Error>, Error> {
         let order = run.order;
-        let transaction = self.signed(record.latest().ok_or(Error::Busy)?, order.validator.as_ref()).await?;
+        let attempt = record.latest().ok_or_else(no_attempt)?;
+        run.unsigned = (!is_repeated).then(|| attempt.txid());
+        let transaction = self.signed(attempt, order.validator.as_ref()).await?;
+        run.unsigned = None;
         // Only a proof shows whether an earlier occasion's attempt has succeeded.
         let wait = if record.is_stale(transaction.txid()) { wait.max(COINS_WAIT) } else { wait };
         observer.sending(&transaction);
@@ -276,7 +290,7 @@ impl Wallet {
     ) -> Result<Transaction, Error> {
         let mut draft = self.draft_of(vec![attempt.clone()]);
         self.keys.sign(&mut draft, validator).await?;
-        draft.transactions().first().cloned().ok_or(Error::Busy)
+        draft.transactions().first().cloned().ok_or_else(no_attempt)
     }
 
     /// Reports a record's payment if it is this order's. Returns `None` if it was another

@@ -2,6 +2,7 @@
 
 use super::wallet::Wallet;
 use crate::balance::ADDRESSES_MAX;
+use crate::funded::Recheck;
 use crate::history::Sightings;
 use crate::host::Stopwatch;
 use crate::journal::Record;
@@ -94,6 +95,8 @@ pub(super) struct Run<'a> {
     pub(super) takes_last_coins: bool,
     /// Time for which the call has waited for the search of another.
     pub(super) waited: Duration,
+    /// A new attempt that is saved, and has not been signed.
+    pub(super) unsigned: Option<Txid>,
 }
 
 /// The next thing to do for an order.
@@ -147,7 +150,7 @@ impl Wallet {
         let waited = watch.elapsed();
         let is_searched = order.kind == Kind::Everything || may_be_restored;
         let owners = match is_searched && self.keys.can_grow() {
-            true => self.search_at_least(ADDRESSES_MAX).await?.0,
+            true => self.search_at_least(ADDRESSES_MAX, Recheck::All).await?.0,
             false => self.known_owners().await?,
         };
         Ok(Run {
@@ -163,6 +166,7 @@ impl Wallet {
             warnings: Vec::new(),
             takes_last_coins: false,
             waited,
+            unsigned: None,
             salt: if order.id.is_some() && !is_removed(Safeguard::Salt) {
                 self.chain.host().random() % SALTS
             } else {

@@ -2,9 +2,11 @@
 
 use super::keys::{Keyring, Signer};
 use super::queue::Queue;
-use crate::balance::{ADDRESSES_MAX, Counter, Survey};
+use crate::balance::Survey;
+use crate::funded::Recheck;
 use crate::history::{paid_to, payers};
 use crate::journal::Journal;
+use crate::search::Counter;
 use crate::wallet::{Coin, Phrase, format_time};
 use crate::{Address, Balance, Chain, Error, Order};
 use std::path::Path;
@@ -142,30 +144,53 @@ impl Wallet {
         Ok(())
     }
 
-    /// Returns the addresses in use, with those of copies of the wallet, and their money.
-    pub(crate) async fn search(&self) -> Result<(Vec<Owner>, Survey), Error> {
-        let is_new = self.counter.read(self.chain.host()).await?.is_none();
-        self.search_at_least(if is_new { ADDRESSES_MAX } else { 0 }).await
+    /// Returns the number of addresses at which money may arrive.
+    async fn extent(&self) -> Result<usize, Error> {
+        self.counter.extent(self.chain.host(), self.keys.listed, self.keys.capacity()).await
     }
 
-    pub(crate) async fn search_at_least(&self, extent: usize) -> Result<(Vec<Owner>, Survey), Error> {
+    /// Returns the addresses that a watcher has to follow.
+    #[cfg(any(test, target_family = "wasm"))]
+    pub(crate) async fn watched_owners(&self) -> Result<Vec<Owner>, Error> {
+        Ok(self.keys.owners(self.extent().await?))
+    }
+
+    /// Applies the gap limit from now on, as for a wallet that was not restored.
+    #[cfg(target_family = "wasm")]
+    pub(crate) async fn waive_search(&self) -> Result<(), Error> {
+        let host = self.chain.host();
+        if self.counter.searched(host).await? < self.keys.capacity() {
+            self.counter.note_searched(host, self.keys.capacity()).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the addresses in use, with those of copies of the wallet, and their money.
+    pub(crate) async fn search(&self) -> Result<(Vec<Owner>, Survey), Error> {
+        self.search_at_least(self.extent().await?, Recheck::Funded).await
+    }
+
+    pub(crate) async fn search_at_least(&self, extent: usize, recheck: Recheck) -> Result<(Vec<Owner>, Survey), Error> {
         // JavaScript has one thread, so other work gets a turn between slices of keys.
         #[cfg(target_family = "wasm")]
-        while self.keys.derive_more(extent) {
+        while extent > crate::funded::FEW_ADDRESSES && self.keys.derive_more(extent) {
             self.chain.host().sleep(std::time::Duration::ZERO).await;
         }
         let no_counter = Counter::new(None, self.home());
         let counter = if self.keys.can_grow() { &self.counter } else { &no_counter };
-        self.chain.search(counter, self.keys.listed, extent, |count| self.keys.owners(count)).await
+        self.chain.search(counter, self.keys.listed, extent, recheck, |count| self.keys.owners(count)).await
     }
 
     /// Returns the owners of the addresses in use.
     pub(crate) async fn owners(&self) -> Result<Vec<Owner>, Error> {
-        if self.keys.can_grow() { Ok(self.search().await?.0) } else { self.known_owners().await }
+        if !self.keys.can_grow() {
+            return self.known_owners().await;
+        }
+        Ok(self.search_at_least(self.extent().await?, Recheck::Active).await?.0)
     }
 
-    /// Returns the addresses in use, oldest first. The first search covers all 10,000 addresses of
-    /// a phrase, and later ones 100 beyond the last that is used.
+    /// Returns the addresses in use, oldest first. Searches cover all 10,000 addresses of a phrase until a node with
+    /// all blocks has answered one, and then 100 beyond the last that is used.
     ///
     /// # Errors
     /// The node does not answer.

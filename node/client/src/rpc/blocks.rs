@@ -53,6 +53,28 @@ impl Client {
         Ok(self.batch(Vec::new()).await?.0)
     }
 
+    /// Turns from the node of `view` to one of the same network that `suits`, and returns its state. Stays if this one
+    /// does, or if none does.
+    pub(crate) async fn prefer(&self, view: View, suits: &(dyn Fn(&View) -> bool + Sync)) -> View {
+        if suits(&view) {
+            return view;
+        }
+        let first = self.node();
+        for _ in 1..self.node_count() {
+            self.leave(self.turn());
+            if let Ok(next) = self.view().await
+                && next.info.genesis_hash == view.info.genesis_hash
+                && suits(&next)
+            {
+                return next;
+            }
+        }
+        while self.node() != first {
+            self.leave(self.turn());
+        }
+        view
+    }
+
     /// Returns the state of the present node, and the description of its network.
     pub(crate) async fn genesis(&self) -> Result<(View, Genesis), RpcFailure> {
         let method = "getblockheader";

@@ -4,12 +4,18 @@ use super::client::{Answer, Call};
 use super::{Client, Each, Refusal, RpcFailure, View};
 use serde::Deserialize;
 use serde_json::json;
+use std::collections::BTreeSet;
 use timecoin_api::{History, Position};
 use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::validator::Height;
 
 pub(super) const HISTORY: &str = "getaddresshistory";
 /// Maximum number of addresses in one call.
 const ADDRESSES_PER_CALL: usize = 100;
+/// Length of the prefixes by which `getactivity` names addresses, in bytes.
+pub(crate) const ADDRESS_PREFIX_BYTES: usize = 4;
+/// Maximum number of prefixes that a node lists.
+const PREFIXES_MAX: usize = 200_000;
 
 /// The last block of the state that an answer was read from.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -19,6 +25,16 @@ pub(crate) struct Tip {
     pub(crate) time_ms: u64,
     /// The money of the addresses after that block, with bonds.
     pub(crate) total: Option<u64>,
+}
+
+impl Tip {
+    /// Returns the state of an answer's node, as far as the answer shows it.
+    pub(crate) fn view(self, mut view: View) -> View {
+        view.info.genesis_hash = self.genesis_hash;
+        view.info.blocks = Height(self.height);
+        view.info.time_ms = view.info.time_ms.min(self.time_ms);
+        view
+    }
 }
 
 /// The parameters of `getaddresshistory` that a node understands, newest first. All pages of a list use one dialect,
@@ -78,6 +94,26 @@ impl PageRequest<'_> {
 }
 
 impl Client {
+    /// Returns the prefixes of all addresses with a transaction in the pool, or from the block `from` on. Returns `None`
+    /// if there are over `limit`, or the node cannot tell, like those up to 0.5.0.
+    pub(crate) async fn activity(
+        &self,
+        from: u64,
+        limit: usize,
+    ) -> Result<Option<(View, Tip, BTreeSet<[u8; ADDRESS_PREFIX_BYTES]>)>, RpcFailure> {
+        let (view, mut answers) = match self.batch(vec![("getactivity", json!([from, limit.min(PREFIXES_MAX)]))]).await
+        {
+            // A gateway may let only the methods pass that it knows.
+            Err(RpcFailure::Forbidden { .. }) => return Ok(None),
+            answers => answers?,
+        };
+        Ok(answers.pop().filter(|answer| answer.field("complete") == Some(true)).and_then(|answer| {
+            let mut prefixes = BTreeSet::new();
+            prefixes.extend(hex::decode(answer.field::<String>("prefixes")?).ok()?.as_chunks().0);
+            Some((view, answer.field("tip")?, prefixes))
+        }))
+    }
+
     /// Returns pages of histories from one batch. Nodes up to 0.4.0 name no tip.
     pub(crate) async fn history_pages(
         &self,

@@ -31,7 +31,7 @@ pub(crate) use client::{Backoff, LAG_WAIT, View};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use client::{CALL_TIMEOUT, UNCHECKED};
 pub use failure::{Rejection, RpcFailure};
-pub(crate) use history::{Dialect, PageRequest, Tip};
+pub(crate) use history::{ADDRESS_PREFIX_BYTES, Dialect, PageRequest, Tip};
 pub(crate) use refusal::Refusal;
 pub(crate) use sending::{Obstacle, Sent};
 pub(crate) use transactions::Presence;

@@ -13,6 +13,12 @@ const POOL: &str = "getmempoolinfo";
 /// Number of addresses in one call of `sumbalances`. They fit a request to a public endpoint.
 const ADDRESSES_PER_SUM: usize = 800;
 
+impl Survey {
+    fn empty(view: View) -> Self {
+        Self { balance: Balance::default(), spendable: Vec::new(), height: None, used: 0, shows_emptied: false, view }
+    }
+}
+
 impl Client {
     /// Returns the minimum fee rate, in units per byte.
     pub(crate) async fn fee_rate(&self) -> Result<u64, RpcFailure> {
@@ -60,8 +66,10 @@ impl Client {
         if answers.iter().any(|answer| answer.refusal().is_some()) {
             return self.survey_singly(addresses).await;
         }
-        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
+        let mut survey = Survey { height: Some(u64::MAX), shows_emptied: true, ..Survey::empty(view) };
         for (answer, part) in answers.into_iter().zip(parts()) {
+            survey.height = survey.height.min(answer.field("height"));
+            let funded: Vec<usize> = answer.field("funded").unwrap_or_default();
             let sum: BalanceSum = answer.parse()?;
             if sum.spendable.len() != part.len() || sum.used > part.len() {
                 return Err(RpcFailure::Answer { method, what: "an address" });
@@ -70,7 +78,10 @@ impl Client {
                 survey.used = survey.spendable.len() + sum.used;
             }
             survey.balance = survey.balance.plus(sum.total);
-            survey.spendable.extend(sum.spendable.iter().map(|amount| amount.units()));
+            survey.shows_emptied &= sum.known_from.0 <= 1;
+            for (at, amount) in sum.spendable.iter().enumerate() {
+                survey.spendable.push(Some(amount.units()).filter(|units| *units > 0 || funded.contains(&at)));
+            }
         }
         Ok(survey)
     }
@@ -79,16 +90,17 @@ impl Client {
     async fn survey_singly(&self, addresses: &[String]) -> Result<Survey, RpcFailure> {
         let (view, answers) =
             self.batch(addresses.iter().map(|address| ("getbalance", json!([address]))).collect()).await?;
-        let mut survey = Survey { balance: Balance::default(), spendable: Vec::new(), used: 0, view };
+        let mut survey = Survey::empty(view);
         for answer in answers {
             let balance: api::Balance = answer.parse()?;
             survey.balance = survey.balance.plus(balance);
-            survey.spendable.push(balance.spendable.units());
-            if balance != api::Balance::default() {
+            let is_funded = balance != api::Balance::default();
+            survey.spendable.push(is_funded.then_some(balance.spendable.units()));
+            if is_funded {
                 survey.used = survey.spendable.len();
             }
         }
-        // Emptied addresses follow the last funded one closely, or hold no money to find.
+        // A history for each address would take too long, so this finds only emptied ones that follow closely.
         while addresses.len() > 1 && survey.used < addresses.len() {
             let start = survey.used;
             let calls = addresses.iter().skip(start).take(GAP).map(|address| (HISTORY, json!([address, 1]))).collect();

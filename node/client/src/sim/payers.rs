@@ -1,7 +1,7 @@
 //! People and programs that pay from the wallet, and do what the manual says when a command fails.
 
 use super::host::Process;
-use super::ledger::{KEYS, TIME, own};
+use super::ledger::{IN_POOL, KEYS, TIME, own};
 use super::world::World;
 use crate::wallet::Payment;
 use crate::{Chain, Error, Observer, Order, Paid, Trust, Wallet};
@@ -62,6 +62,8 @@ pub struct Books {
     printed: Vec<Txid>,
     /// The attempts that left for each wish.
     sent: BTreeMap<Txid, u64>,
+    /// The contents of those attempts.
+    bodies: BTreeMap<Txid, Transaction>,
     /// Memos of the wishes that were cancelled.
     pub cancelled: Vec<String>,
     /// Units of forced refunds that were asked for.
@@ -83,6 +85,7 @@ impl Observer for Screen<'_> {
 
     fn sending(&mut self, transaction: &Transaction) {
         self.books.borrow_mut().sent.entry(transaction.txid()).or_insert(self.number);
+        self.books.borrow_mut().bodies.insert(transaction.txid(), transaction.clone());
     }
 
     fn paid(&mut self, paid: &Paid) {
@@ -130,7 +133,11 @@ impl Wish {
             let wallet = open(&process, if self.kind == Kind::Copy { "copy" } else { "state" }).await?;
             let order = self.order(&wallet, world).await?;
             if self.kind != Kind::Draft {
-                return wallet.pay_observed(&order, &mut screen).await;
+                let earlier = self.attempts(&books.borrow());
+                return wallet
+                    .pay_observed(&order, &mut screen)
+                    .await
+                    .inspect_err(|error| self.check_failure(world, error, &earlier));
             }
             let mut draft = wallet.draft(&order, &mut screen).await?;
             draft.sign(&KEYS[..2]);
@@ -176,6 +183,32 @@ impl Wish {
                 is_cancelled
             }
             _ => false,
+        }
+    }
+
+    /// Returns the attempts that have left for this wish, with its present amount.
+    fn attempts(&self, books: &Books) -> Vec<Transaction> {
+        let sent = books.bodies.values().filter(|attempt| books.sent[&attempt.txid()] == self.number);
+        let has_amount =
+            |attempt: &&Transaction| self.units == 0 || attempt.body.outputs[0].amount.units() == self.units;
+        sent.filter(has_amount).cloned().collect()
+    }
+
+    /// Checks that a program may book the order as failed, unless the error names a payment.
+    fn check_failure(&self, world: &World, error: &Error, earlier: &[Transaction]) {
+        let mut state = world.state();
+        match error {
+            Error::NotFinal { reason, .. } if reason.contains("an earlier one") => return state.count("retry failed"),
+            Error::NotFinal { .. } | Error::Unfinished { .. } => return,
+            Error::AlreadyPaid(_) | Error::PartlyPaid { .. } | Error::PaidByCopy(_) => return,
+            _ => {}
+        }
+        for attempt in earlier {
+            let is_live = attempt.body.outpoints().all(|coin| state.ledger.unspent(coin, IN_POOL).is_some());
+            let has_paid = matches!(self.kind, Kind::Id(_) | Kind::Link) && state.ledger.find(attempt.txid()).is_some();
+            state.check(!is_live && !has_paid, || {
+                format!("{self:?} has failed without naming {}: {error}", attempt.txid())
+            });
         }
     }
 

@@ -231,7 +231,18 @@ impl Watcher {
         let mut progress = match self.from {
             Some(from) => Progress::new(files, address, from, self.is_wallet),
             None => {
+                // The caller's own trust file may serve others too.
+                let has_run = self.trust.file.is_none() && trust.remembered(host).await?.is_some();
                 let chain = self.caught_up(trust, address, note).await?;
+                if has_run {
+                    note(&format!(
+                        "warning: {file} is missing, although a watcher has run here, so payments up to block {} are \
+                         skipped. To get them, stop, delete the new {file}, and start with --from HEIGHT, the block of \
+                         the last payment that was booked",
+                        chain.network().blocks,
+                        file = self.progress.display()
+                    ));
+                }
                 let mut progress = Progress::new(files, address, chain.network().blocks + 1, self.is_wallet);
                 progress.genesis = Some(chain.network().genesis_hash);
                 progress
@@ -283,7 +294,7 @@ impl Watcher {
             Some(before) if before == genesis || is_removed(Safeguard::ProgressNetwork) => return Ok(()),
             Some(_) if is_disposable(chain.genesis()) => {
                 note("`timed dev` has founded a new network; reporting its payments from block 1 on");
-                *progress = progress.start_over();
+                *progress = progress.start_over(1);
             }
             Some(before) => return Err(self.other_network(format!("the network {before}"))),
             // A file of version 0.1.0 names no network, but cannot be ahead of its own.
@@ -299,6 +310,43 @@ impl Watcher {
         progress.save(chain.host()).await
     }
 
+    /// Warns of a first block that lies in the future, such as a date that was taken for a height. Such progress has
+    /// reported nothing, so a corrected [`from`](Self::from) replaces it.
+    async fn check_start(
+        &self,
+        chain: &Chain,
+        progress: &mut Progress,
+        note: &mut impl FnMut(&str),
+    ) -> Result<(), Error> {
+        if progress.from <= chain.network().blocks.saturating_add(1) {
+            return Ok(());
+        }
+        let view = chain.client().view().await?;
+        // The pass tells of a node that lags.
+        if chain.ensure_recent(&view).is_err() {
+            return Ok(());
+        }
+        let next = view.info.blocks.0.saturating_add(1);
+        // Progress that was made at another node can be ahead by the lag that still counts as healthy.
+        let lag_max = chain.tip_age_ms_max() / chain.genesis().params.block_interval_ms.max(1);
+        let is_unreached = progress.from > next.saturating_add(lag_max);
+        if let Some(from) = self.from.filter(|from| is_unreached && *from < progress.from) {
+            note(&format!("block {} does not exist yet, so --from {from} applies after all", progress.from));
+            *progress = progress.start_over(from);
+            progress.genesis = Some(chain.network().genesis_hash);
+            progress.save(chain.host()).await?;
+        }
+        if progress.from > next && (is_unreached || self.from == Some(progress.from)) {
+            note(&format!(
+                "warning: the next block is {next}, so all payments until block {} are skipped. --from takes a height, \
+                 not a date; to correct it, stop, delete {}, and start again",
+                progress.from,
+                self.progress.display()
+            ));
+        }
+        Ok(())
+    }
+
     /// Reports payments until a node fails.
     async fn follow<F: Future<Output = Result<(), Declined>>>(
         &self,
@@ -309,6 +357,7 @@ impl Watcher {
     ) -> Result<Infallible, Error> {
         let (host, chain) = (self.client.host(), self.connect(trust, address).await?);
         self.bind(&chain, progress, &mut delivery.note).await?;
+        self.check_start(&chain, progress, &mut delivery.note).await?;
         let mut news = if self.is_wallet { None } else { host.subscribe(self.client.node(), address.to_owned()).await };
         let subscribed_at = self.client.node();
         let mut next_thorough = Duration::ZERO;

@@ -114,9 +114,9 @@ impl Progress {
         Self { address: address.to_owned(), from, wallet, files: files.clone(), ..Self::default() }
     }
 
-    /// Returns the progress before the first block of another network.
-    pub(super) fn start_over(&self) -> Self {
-        Self::new(&self.files, &self.address, 1, self.wallet.is_some())
+    /// Returns the progress before the block `from`, with nothing reported and no network.
+    pub(super) fn start_over(&self, from: u64) -> Self {
+        Self::new(&self.files, &self.address, from, self.wallet.is_some())
     }
 
     /// Returns whether a transaction was handled before.

@@ -157,8 +157,22 @@ fn balances(context: &Context, args: &Args) -> Result<Balances, RpcError> {
     Ok(Balances { known_from: context.view.chain.known_from(), addresses, _more: () })
 }
 
-fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
-    sum_balances(context, &owners_up_to(context, args, "addresses", SUMMED_ADDRESSES_MAX)?)
+/// The money of many addresses, added up.
+// The released `BalanceSum` cannot gain a field.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct SumAtHeight {
+    #[serde(flatten)]
+    sum: BalanceSum,
+    /// The positions, from 0, of the addresses that have money of any kind or a transaction in the pool.
+    funded: Vec<usize>,
+    /// Height of the last block of the state that the sum was read from.
+    height: Height,
+}
+
+fn balance_sum(context: &Context, args: &Args) -> Result<SumAtHeight, RpcError> {
+    let (sum, funded) = sum_balances(context, &owners_up_to(context, args, "addresses", SUMMED_ADDRESSES_MAX)?)?;
+    Ok(SumAtHeight { sum, funded, height: context.pinned().state.height })
 }
 
 /// A page of transactions, newest first.
@@ -177,7 +191,7 @@ struct HistoryAtTip {
 /// The last block of a state.
 #[derive(Serialize, JsonSchema)]
 #[schemars(inline)]
-struct Tip {
+pub(super) struct Tip {
     /// The hash that identifies the network.
     genesis_hash: GenesisHash,
     /// Height of the block.
@@ -189,6 +203,13 @@ struct Tip {
     total: Option<Amount>,
 }
 
+impl Tip {
+    pub(super) fn of(context: &Context, total: Option<Amount>) -> Self {
+        let state = &context.pinned().state;
+        Self { genesis_hash: context.view.genesis_hash, height: state.height, time_ms: state.time_ms, total }
+    }
+}
+
 /// Returns the tip of the pinned state if the call asks for it. A second call could reach another node (P-9).
 fn requested_tip(context: &Context, args: &Args, owners: &BTreeSet<Owner>) -> Result<Option<Tip>, RpcError> {
     let wants_tip = args.optional("tip")?.unwrap_or(false);
@@ -198,12 +219,7 @@ fn requested_tip(context: &Context, args: &Args, owners: &BTreeSet<Owner>) -> Re
     for owner in owners.iter().filter(|_| wants_total) {
         units = units.saturating_add(pinned.chain.total_of(owner)?.units);
     }
-    Ok((wants_tip || wants_total).then_some(Tip {
-        genesis_hash: context.view.genesis_hash,
-        height: pinned.state.height,
-        time_ms: pinned.state.time_ms,
-        total: wants_total.then_some(Amount(units)),
-    }))
+    Ok((wants_tip || wants_total).then(|| Tip::of(context, wants_total.then_some(Amount(units)))))
 }
 
 fn address_history(context: &Context, args: &Args) -> Result<HistoryAtTip, RpcError> {

@@ -5,6 +5,7 @@ pub(super) mod define;
 pub(super) mod own_status;
 mod sending;
 
+pub(super) mod activity;
 pub(super) mod addresses;
 pub(super) mod chain;
 pub(super) mod consensus;

@@ -4,8 +4,8 @@ use super::index::{Order, View};
 use super::summaries::Summary;
 use super::tables::{
     self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_SPARSE,
-    META_STATE, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, SUMMARIES, TRANSACTIONS, UTXOS, VALIDATOR_SETS,
-    outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key, place_of_key,
+    META_STATE, META_SUMMARIES, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, SUMMARIES, TRANSACTIONS, UTXOS,
+    VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key, place_of_key,
 };
 use super::totals::{Total, Totals};
 use super::undo::Undo;
@@ -350,6 +350,22 @@ impl Base {
 
     pub(in crate::store) fn summary(&self, height: Height, position: u32) -> Result<Option<Summary>, redb::Error> {
         self.summaries.get(&place_key(height, position))?.map(|row| tables::decode(row.value())).transpose()
+    }
+
+    /// Visits the owners of each transaction from the block `from` on, while `visit` returns `true`. Returns whether it
+    /// has visited all.
+    pub(super) fn visit_active(&self, from: Height, visit: &mut dyn FnMut(Owner) -> bool) -> Result<bool, redb::Error> {
+        let run: Option<(Height, Height)> = self.value(META_SUMMARIES)?;
+        if from <= self.height() && !run.is_some_and(|(first, last)| first <= from && last == self.height()) {
+            return Ok(false);
+        }
+        for row in self.summaries.range((Bound::Included(&place_key(from, 0)), Bound::Unbounded), Order::Ascending)? {
+            let summary: Summary = tables::decode(row?.1.value())?;
+            if !summary.flows.iter().all(|flow| visit(flow.owner)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns whether the table `memos` has a key.

@@ -44,6 +44,7 @@ pub fn write(transaction: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Resul
     for layer in layers {
         index::append(transaction, SUMMARIES, layer.summaries())?;
     }
+    super::summaries::extend_run(transaction, first.changes().height(), last.changes().height())?;
     write_blocks(transaction, layers)?;
     for state in layers.iter().map(|layer| &layer.changes().delta().state) {
         if has_closed_epoch(state) {

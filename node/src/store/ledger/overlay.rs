@@ -247,6 +247,17 @@ impl Overlay {
         }
     }
 
+    /// Visits owners as [`Base::visit_active`] does, also in the layers.
+    pub(in crate::store) fn visit_active(
+        &self,
+        from: Height,
+        visit: &mut dyn FnMut(Owner) -> bool,
+    ) -> Result<bool, redb::Error> {
+        let recent = self.layers.iter().filter(|layer| layer.changes().height() >= from);
+        Ok(self.base.visit_active(from, visit)?
+            && recent.flat_map(|layer| layer.owners()).all(|(owner, _)| visit(*owner)))
+    }
+
     pub fn next_block_of(&self, owner: &Owner, from: Height) -> Result<Option<Height>, redb::Error> {
         if let Some(height) = self.base.next_block_of(owner, from)? {
             return Ok(Some(height));

@@ -3,10 +3,15 @@
 //! A block has one checksum, so reading a transaction means reading its whole block: up to megabytes for each entry of
 //! a history. A summary has some 70 bytes. Earlier programs write none, so a reader falls back on the block.
 
+use super::tables::{META_SUMMARIES, decode};
+use crate::store::database::SteppedWrite;
+use crate::store::database::schema::META;
+use redb::ReadableTable;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::codec::{Decode, Encode};
+use timecoin_protocol::codec::{Decode, Encode, encode};
 use timecoin_protocol::transaction::{Input, TransactionBody};
+use timecoin_protocol::validator::Height;
 
 /// A transaction's effect on its owners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -57,4 +62,14 @@ impl Summary {
         };
         self.time_ms == time_ms && self.memo == expected.memo && paid(self) == paid(&expected)
     }
+}
+
+/// Records that the blocks from `first` to `last` have their summaries. A block without transactions has no row either,
+/// so the table alone does not show where an earlier program has run in between.
+pub(super) fn extend_run(transaction: &mut SteppedWrite<'_>, first: Height, last: Height) -> Result<(), redb::Error> {
+    let mut meta = transaction.open_table(META)?;
+    let before: Option<(Height, Height)> = meta.get(META_SUMMARIES)?.map(|run| decode(run.value())).transpose()?;
+    let start = before.filter(|(_, end)| end.next() == first).map_or(first, |(start, _)| start);
+    meta.insert(META_SUMMARIES, encode(&(start, last)).as_slice())?;
+    Ok(())
 }

@@ -48,6 +48,8 @@ pub const META_COMMIT: &str = "commit";
 pub const META_EARLIER: &str = "earlier";
 /// Key in `meta`: the height up to which [`MEMOS`] is complete. Earlier releases do not update it.
 pub const META_MEMOS: &str = "memos";
+/// Key in `meta`: the first and the last height of the latest run of blocks that have their [`SUMMARIES`].
+pub const META_SUMMARIES: &str = "summaries";
 /// Key in `meta`, if the checkpoint closes an epoch: canonical `Undo`. Earlier releases do not update it.
 pub const META_UNDO: &str = "undo";
 /// Key in `meta`, present if pruning has freed so much that the next start compacts the file.

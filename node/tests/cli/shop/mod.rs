@@ -4,6 +4,7 @@
 #![cfg(unix)]
 
 mod accounts;
+mod addresses;
 mod aged;
 mod books;
 mod bursts;
@@ -20,6 +21,8 @@ mod once;
 mod paying;
 mod proxy;
 mod released;
+mod retries;
+mod skipping;
 mod traffic;
 mod trust;
 mod unknown;

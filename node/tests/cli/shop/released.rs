@@ -67,6 +67,8 @@ fn wallet_receipts_and_watcher_of_dd84637_continue() {
         (|line: &str| net.cli(line), |name| std::fs::read_to_string(net.home.path().join(name)).unwrap());
     assert_eq!(run(&mut cli("--keystore wallet.json history --csv")).ok().out, stored("expected-history.csv"));
     run(&mut cli(&format!("--keystore wallet.json pay {}", stored("paid-request.txt")))).fails_with("--again");
+    // The stored blocks have no summaries, so a large wallet must not take their activity for none.
+    assert_eq!(run(&mut cli("--json getactivity 1")).json()["complete"], false);
 
     let shop = run(&mut cli("--keystore wallet.json address")).first_line();
     let mut watcher = Process::start(&mut cli(&format!("watch {shop} --progress watch.progress --exec true")));

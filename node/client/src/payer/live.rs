@@ -1,0 +1,82 @@
+//! Keeps a failure from hiding an attempt that may still pay the order.
+//!
+//! A retry can fail before it sends anything, because its node is down or an earlier call is still running. A caller
+//! that took this for the outcome of the order would book a payout as failed, while the first attempt becomes final.
+
+use super::earlier::is_guarded_request;
+use super::step::{Observer, unfinished};
+use super::wallet::Wallet;
+use crate::journal::{Open, Record};
+use crate::safeguard::{Safeguard, is_removed};
+use crate::{Error, Order, Paid, Stage};
+use std::time::Duration;
+use timecoin_protocol::hash::Txid;
+
+/// Longest wait for the journal's lock. The caller's time may be up already.
+const LOCK_WAIT: Duration = Duration::from_millis(100);
+
+/// Returns the record whose live attempts would pay an order, among those that `fit`.
+fn live_record<'a>(open: &'a Open<'_>, order: &Order, fits: &dyn Fn(&Record) -> bool) -> Option<&'a Record> {
+    let key = order.key();
+    let is_live = |record: &&Record| !record.is_foreign && !record.live().is_empty() && record.is_for(order, &key);
+    open.records.iter().filter(is_live).find(|record| record.is_resumed_by(order, &key) && fits(record))
+}
+
+fn not_final(record: &Record, error: Error) -> Error {
+    match record.latest() {
+        Some(_) if matches!(error, Error::Unfinished { txid, .. } if record.has(txid)) => error,
+        Some(attempt) => Error::NotFinal {
+            txid: attempt.txid(),
+            reason: format!("this try failed ({}), but an earlier one is unfinished", error.cause()),
+            was_accepted: matches!(record.facts.stage, Stage::Sent | Stage::Proved),
+        },
+        None => error,
+    }
+}
+
+impl Wallet {
+    /// Returns the true result of an order whose call has failed. `unsigned` is an attempt that the call has saved but
+    /// could not sign.
+    pub(super) async fn after_failure(
+        &self,
+        order: &Order,
+        error: Error,
+        unsigned: Option<Txid>,
+        observer: &mut impl Observer,
+    ) -> Result<Paid, Error> {
+        let is_told = matches!(
+            error,
+            Error::NotFinal { .. } | Error::AlreadyPaid(_) | Error::PartlyPaid { .. } | Error::PaidByCopy(_)
+        );
+        if is_told || is_removed(Safeguard::LiveAttempt) {
+            return Err(error);
+        }
+        // A journal that cannot be read hides whether there is an attempt, so that error comes first.
+        let open = self.journal.peek().await?;
+        // Read after the records, since a payment enters `done/` before it leaves them.
+        if let Some(id) = &order.id
+            && let Some(done) = open.payment_of_id(id).await?.filter(|done| !done.is_foreign && done.key == order.key())
+        {
+            observer.paid(&done.paid);
+            return Ok(done.paid);
+        }
+        let may_have_left = |record: &Record| record.live().iter().any(|attempt| Some(attempt.txid()) != unsigned);
+        let Some(record) = live_record(&open, order, &may_have_left) else {
+            // The call for which this one has waited may have just paid the request.
+            let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
+            let paid = if may_be_paid { open.payment_of(&order.released_key()).await? } else { None };
+            return Err(paid.map_or(error, Error::AlreadyPaid));
+        };
+        if order.id.is_some() || order.is_once() {
+            return Err(not_final(record, error));
+        }
+        // An equal plain order that is running is another payment. Only under the lock can it be told from an earlier try.
+        let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
+            return Err(unfinished(record, format!("may be an earlier try; this one failed ({})", error.cause())));
+        };
+        Err(match live_record(&locked, order, &|record| record.is_idle() && may_have_left(record)) {
+            Some(record) => not_final(record, error),
+            None => error,
+        })
+    }
+}

@@ -1,0 +1,165 @@
+//! Wallets with many addresses: a restored one misses no deposit, and work follows the task.
+
+use crate::shop::net::{Net, RICH, SHOP, TIME, by};
+use crate::shop::proxy::{liar, unknown_method};
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use timecoin_harness::{Port, Process, heavy};
+
+/// Returns a node that counts the addresses which it is asked about, and the count.
+fn counting(net: &Net) -> (String, Arc<AtomicUsize>) {
+    let count = Arc::new(AtomicUsize::new(0));
+    let shared = Arc::clone(&count);
+    let url = liar(net, move |call, honest| {
+        shared.fetch_add(call["params"].to_string().matches("dtime1").count(), Relaxed);
+        honest()
+    });
+    (url, count)
+}
+
+/// Creates the wallet `shop` with further addresses, and saves its phrase in `words`. Returns all its addresses.
+fn shop(net: &Net, more: usize) -> Vec<String> {
+    let made = net.cli("--json --keystore shop wallet create --network devnet").json();
+    std::fs::write(net.path("words"), made["mnemonic"].as_str().unwrap()).unwrap();
+    let more = net.cli(&format!("--keystore shop address new --count {more}")).ok().out;
+    made["addresses"][0].as_str().into_iter().chain(more.lines()).map(str::to_owned).collect()
+}
+
+fn state_file(net: &Net, wallet: &str, extension: &str) -> PathBuf {
+    let mut files = net.path(&format!("{wallet}.state")).read_dir().unwrap().map(|entry| entry.unwrap().path());
+    files.find(|file| file.extension().is_some_and(|found| found == extension)).unwrap()
+}
+
+fn whole_time(net: &Net, options: &str) -> u64 {
+    net.cli(&format!("--json {options}")).ok().json()["spendable"].as_u64().unwrap().div_ceil(TIME)
+}
+
+/// Regression test: the search at a node without the old blocks counted as done.
+#[test]
+fn a_wallet_that_is_restored_at_a_young_node_finds_deposits_to_emptied_addresses() {
+    let _permit = heavy();
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    let addresses = shop(&net, 900);
+    let first = net.send(RICH, &addresses[900], "10");
+    net.cli(&format!("--keystore shop send {} all", addresses[0])).ok();
+    let (_young, _port, young) = net.join_late();
+    let restored = format!("{young} --keystore restored");
+    net.cli(&format!("{restored} wallet import --network devnet --phrase-file words")).ok();
+    assert_eq!(whole_time(&net, &format!("{restored} balance")), 10);
+
+    // Version 0.5.0 left the same counter, and its watcher passed this deposit.
+    assert_eq!(std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap(), "\n1;");
+    let start = net.call("getblockcount", json!([]));
+    let missed = net.send(RICH, &addresses[200], "5");
+    net.await_empty_pool();
+    net.await_blocks(1);
+    let progress = json!({
+        "address": addresses[0], "from": net.call("getblockcount", json!([])), "reported": {},
+        "genesis": net.genesis.hash(), "wallet": {"addresses": 101, "start": start},
+    });
+    std::fs::write(net.path("progress"), progress.to_string()).unwrap();
+    let mut watcher = Process::start(&mut net.command(&format!("{restored} watch --progress progress --exec true")));
+    assert_eq!(watcher.line(), Some(format!("{missed} reported")));
+    let deposit = net.send(RICH, &addresses[400], "5");
+    assert_eq!(watcher.line(), Some(format!("{deposit} reported")));
+    drop(watcher);
+    net.cli(&format!("{young} {} send {} 5", by(RICH), addresses[600])).ok();
+    assert_eq!(whole_time(&net, &format!("{restored} balance")), 25);
+
+    // A second node with all blocks completes the search.
+    let both = format!("{restored} --rpc {} --cookie {}", net.url(), net.cookie().display());
+    assert!(net.cli(&format!("{both} history --csv")).ok().out.contains(&first));
+    assert!(
+        std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap().ends_with("\n901;\nsearched 10000;")
+    );
+}
+
+#[test]
+fn a_restored_keystore_that_knows_few_addresses_says_so() {
+    let _permit = heavy();
+    let net = Net::new();
+    let addresses = shop(&net, 1);
+    net.send(RICH, &addresses[0], "1");
+    let closed = Port::reserve();
+    let watch =
+        || net.cli(&format!("--keystore shop --rpc http://{} watch --progress p --exec true", closed.address())).err;
+    // The counters of version 0.5.0, in the wallet's first state directory and in a later one.
+    for (counter, is_warned) in [("\n1;\n2;", false), ("\n2;", true)] {
+        std::fs::write(state_file(&net, "shop", "used"), counter).unwrap();
+        assert_eq!(watch().contains("balance --search"), is_warned);
+    }
+    net.cli("--keystore shop balance --search").ok();
+    assert!(!watch().contains("balance --search"));
+}
+
+/// Regression test: each payment and each poll named all addresses, so a public endpoint made them wait.
+#[test]
+fn payments_and_watchers_ask_only_about_the_addresses_that_matter() {
+    let _permit = heavy();
+    let net = Net::new();
+    let addresses = shop(&net, 2_000);
+    std::fs::write(net.path("list"), addresses[1_000..1_200].join(",1\n") + ",1\n").unwrap();
+    net.cli(&format!("{} send-many list --yes", by(RICH))).ok();
+    net.await_empty_pool();
+    let (url, asked) = counting(&net);
+    let cli = |line: &str| net.cli(&format!("--rpc {url} --keystore shop {line}"));
+    let payee = net.address(SHOP);
+    cli(&format!("send {payee} 0.5 --id first")).ok();
+    assert!(asked.swap(0, Relaxed) > 2_000);
+
+    let from = net.call("getblockcount", json!([])).as_u64().unwrap() + 1;
+    let watch = format!("--rpc {url} --keystore shop watch --progress p --from {from} --exec true");
+    let mut watcher = Process::start(&mut net.command(&watch));
+    let deposit = net.send(RICH, &addresses[2_000], "500");
+    assert_eq!(watcher.line(), Some(format!("{deposit} reported")));
+    drop(watcher);
+    let request = format!("pay timecoin:{payee}?amount=2&reference=a");
+    let payout = format!("send {payee} 400 --id second");
+    for line in [&payout, &request] {
+        cli(line).ok();
+    }
+    assert!(asked.load(Relaxed) < 100, "{asked:?}");
+
+    // This needs more addresses than the richest.
+    cli(&format!("send {payee} 150")).ok();
+    // A copy's payments are found, although they come from other addresses.
+    std::fs::copy(net.path("shop"), net.path("copy")).unwrap();
+    for (line, refusal) in [
+        (format!("send {payee} 3 --id third"), "a copy of this wallet"),
+        (request.replace("=a", "=b"), "already paid"),
+        (format!("refund {deposit} 1"), "already paid"),
+    ] {
+        net.cli(&format!("--keystore copy {line}")).ok();
+        cli(&line).fails_with(refusal);
+    }
+}
+
+#[test]
+fn a_wrong_or_damaged_cache_and_an_older_node_cost_no_money() {
+    let _permit = heavy();
+    let net = Net::new();
+    let addresses = shop(&net, 300);
+    let hiding = liar(&net, |_, honest| {
+        let mut answer = honest();
+        answer.pointer_mut("/result/prefixes").into_iter().for_each(|prefixes| *prefixes = json!(""));
+        answer
+    });
+    let older = liar(&net, |call, honest| if call["method"] == "getactivity" { unknown_method() } else { honest() });
+    assert_eq!(whole_time(&net, "--keystore shop balance"), 0);
+    let hide_deposit = |number: usize, before: u64| {
+        net.send(RICH, &addresses[number], "10");
+        net.await_empty_pool();
+        assert_eq!(whole_time(&net, &format!("--keystore shop --rpc {hiding} balance")), before);
+    };
+    hide_deposit(1, 0);
+    net.cli(&format!("--keystore shop send {} 5", net.address(SHOP))).ok();
+    hide_deposit(2, 5);
+    assert_eq!(whole_time(&net, &format!("--keystore shop --rpc {older} balance")), 15);
+    hide_deposit(3, 15);
+    std::fs::write(state_file(&net, "shop", "funded"), "00ff").unwrap();
+    assert_eq!(whole_time(&net, "--keystore shop balance"), 25);
+    hide_deposit(4, 25);
+    assert_eq!(whole_time(&net, "--keystore shop balance --search"), 35);
+}
