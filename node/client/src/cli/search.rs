@@ -5,7 +5,7 @@ use super::output::Output;
 use super::source::{Connected, Keys, WalletSource};
 use super::state::{State, counter};
 use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
-use crate::balance::{ADDRESSES_MAX, GAP, Survey};
+use crate::balance::{ADDRESSES_MAX, Survey};
 use crate::funded::Recheck;
 use crate::history::date;
 use crate::host::{Host, Task};
@@ -120,24 +120,6 @@ impl WalletSource {
         }
         Ok(Found { chain, owners, survey })
     }
-}
-
-/// Notes that a wallet needs no search if `wallet create` has made its state directory.
-///
-/// That command counts one address, and it and `address new` derive fewer ahead than an import or a search does. This
-/// tells the new wallets of all versions from restored ones, whose search may have been incomplete.
-pub(super) async fn recognize_created(host: &dyn Host, file: &WalletFile, state: Option<&State>) -> Result<(), Error> {
-    let counter = counter(state, file.home()?);
-    let ahead = file.count() + 1..=(2 * (file.count() + GAP)).min(ADDRESSES_MAX - 1);
-    if matches!(file, WalletFile::Keystore(_))
-        && counter.searched(host).await? == 0
-        && counter.first(host).await? == Some(1)
-        && ahead.contains(&file.known_owners(state)?.len())
-    {
-        // The note only saves time.
-        let _ = counter.note_searched(host, ADDRESSES_MAX).await;
-    }
-    Ok(())
 }
 
 /// Warns if a restored keystore may have used addresses beyond the `known` ones, which only its passphrase gives.

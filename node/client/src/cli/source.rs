@@ -2,10 +2,9 @@
 
 use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::recognize_created;
 use super::state::{State, counter, home, make_writable};
 use super::terminal::{read_phrase, unlock};
-use super::wallet_file::WalletFile;
+use super::wallet_file::{WalletFile, recognize_created};
 use crate::journal::Journal;
 use crate::networks::{DEV_ENTROPY, FUNDED, is_disposable};
 use crate::text::clean_text;

@@ -1,8 +1,9 @@
 //! The file behind `--keystore`, and the addresses that are known without its passphrase.
 
-use super::state::State;
+use super::state::{State, counter};
 use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
+use crate::host::Host;
 use crate::text::read_text;
 use crate::wallet::{ACCOUNT, Keystore, KeystoreError, UnlockedWallet, WatchOnly, read_address, replace_private};
 use serde_json::json;
@@ -103,6 +104,24 @@ pub fn look_ahead(wallet: &UnlockedWallet, count: usize, state: Option<&State>) 
         let _ = replace_private(&state.path.join(AHEAD_FILE), json!(owners).to_string().as_bytes());
     }
     owners
+}
+
+/// Notes that a wallet needs no search if `wallet create` has made its state directory.
+///
+/// That command counts one address, and it and `address new` derive fewer ahead than an import or a search does. This
+/// tells the new wallets of all versions from restored ones, whose search may have been incomplete.
+pub(super) async fn recognize_created(host: &dyn Host, file: &WalletFile, state: Option<&State>) -> Result<(), Error> {
+    let counter = counter(state, file.home()?);
+    let ahead = file.count() + 1..=(2 * (file.count() + GAP)).min(ADDRESSES_MAX - 1);
+    if matches!(file, WalletFile::Keystore(_))
+        && counter.searched(host).await? == 0
+        && counter.first(host).await? == Some(1)
+        && ahead.contains(&file.known_owners(state)?.len())
+    {
+        // The note only saves time.
+        let _ = counter.note_searched(host, ADDRESSES_MAX).await;
+    }
+    Ok(())
 }
 
 /// Returns the number of keys in the last watch-only wallet that was exported.

@@ -2,10 +2,10 @@
 
 use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::{LiveAddresses, recognize_created, warn_if_unsearched};
+use super::search::{LiveAddresses, warn_if_unsearched};
 use super::source::{Connected, Keys, WalletSource};
 use super::state::counter;
-use super::wallet_file::owners_of;
+use super::wallet_file::{owners_of, recognize_created};
 use crate::Error;
 use crate::exit::Exit;
 use crate::text::clean_text;
