@@ -25,15 +25,15 @@ pub fn chosen_passphrase(file: Option<&Path>, name: &str, flag: &str) -> Result<
     if file.is_none() && secret_line(&format!("{name} again"), flag)? != passphrase {
         return Err(Error::input("the two passphrases differ"));
     }
-    Ok(passphrase)
+    Ok(Keystore::spelling(&passphrase))
 }
 
 /// Unlocks a keystore, and returns the wallet with the passphrase that opened it.
 pub fn unlock(keystore: &Keystore, file: Option<&Path>) -> Result<(UnlockedWallet, Zeroizing<String>), Error> {
     for passphrase in readings(file, "passphrase", FLAG)? {
-        match keystore.unlock(&passphrase) {
+        match keystore.unlock_spelled(&passphrase) {
             Err(KeystoreError::Locked) => {}
-            opened => return Ok((opened?, passphrase)),
+            opened => return Ok(opened?),
         }
     }
     Err(KeystoreError::Locked.into())

@@ -3,23 +3,23 @@
 //! A cookie file is read again when its password is refused, because a node makes a new one at each
 //! start.
 
+use super::route::{Route, Routes};
+use super::tunnel;
 use crate::host::Reply;
 use crate::text::{clean_text, printable, read_text};
 use crate::{Rejection, RpcFailure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use jsonrpsee::core::ClientError;
+use jsonrpsee::core::{BoxError, ClientError};
 use jsonrpsee::ws_client::{HeaderMap, HeaderValue, PingConfig, WsClient, WsClientBuilder};
 use rustls::pki_types::CertificateDer;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
-use ureq::Agent;
 use ureq::http::header::RETRY_AFTER;
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, TlsConfig};
+use ureq::{Agent, Proxy, Timeout};
 
-/// Longest time to establish a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of calls in flight on one WebSocket. Further ones wait.
 const CALLS_MAX: usize = 4_096;
 /// Maximum number of unread notifications. Beyond it the subscription ends.
@@ -53,9 +53,15 @@ fn tls_for_socket() -> Result<rustls::ClientConfig, rustls::Error> {
 pub(super) struct Endpoint {
     /// The URL without user and password.
     pub(super) url: String,
-    agent: Agent,
+    routes: Routes,
+    direct: Agent,
+    proxied: Option<Agent>,
     cookie: Option<PathBuf>,
     authorization: Mutex<Option<HeaderValue>>,
+}
+
+fn agent(proxy: Option<Proxy>, tls: TlsConfig) -> Agent {
+    Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false).tls_config(tls).build().into()
 }
 
 fn basic(credentials: &[u8]) -> Option<HeaderValue> {
@@ -93,12 +99,20 @@ impl Endpoint {
         }
         let path = uri.path_and_query().map(|path| path.as_str()).filter(|path| *path != "/").unwrap_or_default();
         let url = format!("{scheme}://{host}{path}");
-        let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
-        let config = config.timeout_connect(Some(CONNECT_TIMEOUT));
         let authorization =
             user.and_then(|user| basic(&percent_encoding::percent_decode_str(user).collect::<Vec<_>>()));
-        let agent = config.tls_config(tls_for(&url)).build().into();
-        Ok(Self { url, agent, cookie: cookie.map(Path::to_owned), authorization: Mutex::new(authorization) })
+        let routes = Routes::new(scheme, &uri, user.is_some() || cookie.is_some());
+        let direct = agent(None, tls_for(&url));
+        // The proxy may speak TLS although the node does not.
+        let proxied = routes.proxy.clone().map(|proxy| agent(Some(proxy), tls_for("https")));
+        Ok(Self {
+            url,
+            routes,
+            direct,
+            proxied,
+            cookie: cookie.map(Path::to_owned),
+            authorization: Mutex::new(authorization),
+        })
     }
 
     /// Returns the `Authorization` header. The cookie file is read at first, and if `is_stale`.
@@ -129,8 +143,40 @@ impl Endpoint {
 
     /// Sends a request and blocks until it is answered.
     pub(super) fn post(&self, request: &str, timeout: Duration) -> Result<Reply, RpcFailure> {
+        let mut failures = Vec::new();
+        for &route in self.routes.order() {
+            match self.post_by(route, request, timeout)? {
+                Ok(reply) => {
+                    self.routes.remember((reply.status == 200).then_some(route));
+                    return Ok(reply);
+                }
+                Err(error) => {
+                    failures.push((route, error.to_string()));
+                    // Another route mends neither a node that hangs nor an answer that is too long.
+                    if route != Route::Proxy
+                        && matches!(error, ureq::Error::Timeout(Timeout::Global) | ureq::Error::BodyExceedsLimit(_))
+                    {
+                        break;
+                    }
+                }
+            }
+        }
+        self.routes.remember(None);
+        Err(self.unreachable(self.routes.explain(&failures)))
+    }
+
+    /// Sends a request by one route. The outer error is that of the cookie file.
+    fn post_by(
+        &self,
+        route: Route,
+        request: &str,
+        timeout: Duration,
+    ) -> Result<Result<Reply, ureq::Error>, RpcFailure> {
+        let agent = self.proxied.as_ref().filter(|_| route == Route::Proxy).unwrap_or(&self.direct);
+        let limit = Some(route.connect_timeout());
         let post = |authorization: Option<HeaderValue>| {
-            let post = self.agent.post(&self.url).config().timeout_global(Some(timeout)).build();
+            let config = agent.post(&self.url).config().timeout_global(Some(timeout)).timeout_connect(limit);
+            let post = config.timeout_resolve(limit.filter(|_| route == Route::Quick)).build();
             let post = authorization.into_iter().fold(post, |post, value| post.header("authorization", value));
             let mut response = post.content_type("application/json").send(request)?;
             let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX.into()).read_to_vec()?;
@@ -144,7 +190,7 @@ impl Endpoint {
         if matches!(reply, Ok(Reply { status: 401, .. })) && self.cookie.is_some() {
             reply = post(self.authorization(true)?);
         }
-        reply.map_err(|error| self.unreachable(error))
+        Ok(reply)
     }
 
     /// Opens a WebSocket whose calls time out after `timeout`.
@@ -155,7 +201,8 @@ impl Endpoint {
     ) -> Result<WsClient, RpcFailure> {
         let node = Arc::clone(self);
         let read_files = move || {
-            let tls = node.url.starts_with("https").then(tls_for_socket).transpose();
+            let needs_tls = node.url.starts_with("https") || node.routes.proxy.is_some();
+            let tls = needs_tls.then(tls_for_socket).transpose();
             Ok::<_, RpcFailure>((node.authorization(false)?, tls.map_err(|error| node.unreachable(error))?))
         };
         let (authorization, tls) =
@@ -166,7 +213,6 @@ impl Endpoint {
             .set_headers(headers)
             // The number of tries: a redirection would carry the password to another server.
             .max_redirections(1)
-            .connection_timeout(CONNECT_TIMEOUT)
             .request_timeout(timeout)
             .max_concurrent_requests(CALLS_MAX)
             .max_buffer_capacity_per_subscription(NOTIFICATIONS_MAX)
@@ -174,12 +220,38 @@ impl Endpoint {
         if let Some(interval) = ping_interval {
             builder = builder.enable_ws_ping(PingConfig::new().ping_interval(interval).inactive_limit(interval * 2));
         }
-        if let Some(tls) = tls {
-            builder = builder.with_custom_cert_store(tls);
+        if let Some(tls) = &tls {
+            builder = builder.with_custom_cert_store(tls.clone());
         }
+        let mut failures = Vec::new();
+        for &route in self.routes.order() {
+            let limit = if route == Route::Direct { timeout } else { timeout.min(route.connect_timeout()) };
+            match tokio::time::timeout(limit, Box::pin(self.socket_by(route, builder.clone(), tls.as_ref()))).await {
+                Ok(Ok(socket)) => return Ok(socket),
+                Ok(Err(error)) => failures.push((route, error.to_string())),
+                Err(elapsed) => failures.push((route, elapsed.to_string())),
+            }
+        }
+        Err(self.unreachable(self.routes.explain(&failures)))
+    }
+
+    async fn socket_by(
+        &self,
+        route: Route,
+        builder: WsClientBuilder,
+        tls: Option<&rustls::ClientConfig>,
+    ) -> Result<WsClient, BoxError> {
         // http becomes ws, and https wss.
-        let opened = tokio::time::timeout(timeout, Box::pin(builder.build(self.url.replacen("http", "ws", 1)))).await;
-        opened.map_err(|error| self.unreachable(error))?.map_err(|error| failure(&self.url, error))
+        let url = self.url.replacen("http", "ws", 1);
+        let Routes { host, port, proxy, .. } = &self.routes;
+        let (Route::Proxy, Some(proxy), Some(tls)) = (route, proxy, tls) else {
+            return Ok(builder.connection_timeout(route.connect_timeout()).build(url).await?);
+        };
+        let mut stream = tunnel::open(proxy, host, *port, tls).await?;
+        if url.starts_with("wss") {
+            stream = tunnel::encrypt(stream, host, tls).await?;
+        }
+        Ok(builder.build_with_stream(url, stream).await?)
     }
 }
 

@@ -1,9 +1,13 @@
 //! The operating system as the wallet's [`Host`], and the constructors that depend on it.
 
 mod endpoint;
+mod proxy;
+mod route;
 mod storage;
+mod tunnel;
 
 pub(crate) use endpoint::tls_for;
+pub(crate) use proxy::proxy_for;
 
 use crate::host::{Claim, Host, News, Reply, Task};
 use crate::rpc::{ADDRESS_SUBSCRIPTION, CALL_TIMEOUT};

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::keys::SecretKey;
+use unicode_normalization::UnicodeNormalization as _;
 use zeroize::Zeroizing;
 
 /// Version of the format.
@@ -183,6 +184,16 @@ impl UnlockedWallet {
     }
 }
 
+/// Returns a passphrase in Unicode's forms NFC and NFD: systems write "é" as one character or as two.
+fn normal_forms(passphrase: &str) -> [Zeroizing<String>; 2] {
+    // A normal form is at most three times as long. A string that grew would leave copies behind.
+    let [mut composed, mut decomposed] =
+        [(); 2].map(|()| Zeroizing::new(String::with_capacity(passphrase.len().saturating_mul(3))));
+    composed.extend(passphrase.nfc());
+    decomposed.extend(passphrase.nfd());
+    [composed, decomposed]
+}
+
 impl Header {
     fn cipher(&self, passphrase: &str) -> Result<(ChaCha20Poly1305, Nonce), KeystoreError> {
         let Stretching { memory_kib, passes, lanes, .. } = self.stretching;
@@ -244,11 +255,40 @@ impl Keystore {
         &self.header.addresses
     }
 
-    /// Decrypts the keystore.
+    /// Decrypts the keystore. The passphrase is tried as given, and with composed and decomposed accents.
     ///
     /// # Errors
     /// [`KeystoreError::Locked`] if the passphrase is wrong or anything in the file was changed.
     pub fn unlock(&self, passphrase: &str) -> Result<UnlockedWallet, KeystoreError> {
+        self.unlock_spelled(passphrase).map(|(wallet, _)| wallet)
+    }
+
+    /// Returns the wallet with the spelling that opened it. Sealing under that spelling again keeps
+    /// the file open to older programs, which try no other.
+    pub(crate) fn unlock_spelled(
+        &self,
+        passphrase: &str,
+    ) -> Result<(UnlockedWallet, Zeroizing<String>), KeystoreError> {
+        let mut spellings = vec![Zeroizing::new(passphrase.to_owned())];
+        spellings.extend(normal_forms(passphrase).into_iter().filter(|form| **form != passphrase));
+        spellings.dedup();
+        for spelling in spellings {
+            match self.decrypt(&spelling) {
+                Err(KeystoreError::Locked) => {}
+                opened => return Ok((opened?, spelling)),
+            }
+        }
+        Err(KeystoreError::Locked)
+    }
+
+    /// Returns the spelling under which to seal a new passphrase: a normal form, since
+    /// [`unlock`](Self::unlock) cannot guess a mix of both.
+    pub(crate) fn spelling(passphrase: &str) -> Zeroizing<String> {
+        let [composed, decomposed] = normal_forms(passphrase);
+        if *decomposed == passphrase { decomposed } else { composed }
+    }
+
+    fn decrypt(&self, passphrase: &str) -> Result<UnlockedWallet, KeystoreError> {
         let (cipher, nonce) = self.header.cipher(passphrase)?;
         let ciphertext = hex::decode(&self.ciphertext).map_err(|_| KeystoreError::Locked)?;
         let aad = serde_json::to_vec(&self.header)?;

@@ -4,6 +4,7 @@ use crate::shop::net::{ANN, Net, SHOP, by};
 use crate::shop::proxy::{forward, is_sending, liar, refusal, respond, serve};
 use serde_json::json;
 use std::io::Write;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use timecoin_harness::{Port, Process, RUNTIME, block_on, run};
@@ -28,26 +29,33 @@ fn the_reason_of_a_403_is_shown_as_text() {
     ran.fails_with("unknown Host header");
 }
 
-#[test]
-fn https_and_wss_work_with_a_trusted_certificate_only() {
-    let net = Net::new();
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    std::fs::write(net.path("root.pem"), made.cert.pem()).unwrap();
+/// Serves `server` with TLS under `name`, and adds the certificate to `root.pem`.
+pub fn tls_before(net: &Net, server: SocketAddr, name: &str) -> SocketAddr {
+    let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+    let earlier = std::fs::read_to_string(net.path("root.pem")).unwrap_or_default();
+    std::fs::write(net.path("root.pem"), earlier + &made.cert.pem()).unwrap();
     let config = ServerConfig::builder_with_provider(crypto::ring::default_provider().into());
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config =
         config.with_single_cert(vec![made.cert.der().clone()], made.key_pair.serialize_der().try_into().unwrap());
-    let (acceptor, node) = (TlsAcceptor::from(Arc::new(config.unwrap())), net.port.address());
+    let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
     let listener = block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-    let rpc = format!("--rpc https://{}", listener.local_addr().unwrap());
+    let address = listener.local_addr().unwrap();
     RUNTIME.spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let accepted = acceptor.accept(stream);
             tokio::spawn(async move {
-                tokio::io::copy_bidirectional(&mut accepted.await?, &mut TcpStream::connect(node).await?).await
+                tokio::io::copy_bidirectional(&mut accepted.await?, &mut TcpStream::connect(server).await?).await
             });
         }
     });
+    address
+}
+
+#[test]
+fn https_and_wss_work_with_a_trusted_certificate_only() {
+    let net = Net::new();
+    let rpc = format!("--rpc https://{}", tls_before(&net, net.port.address(), "127.0.0.1"));
     let shop = net.address(SHOP);
     let mut send = net.command(&format!("{rpc} {} send {shop} 1", by(ANN)));
     run(&mut send).fails_with("SSL_CERT_FILE");

@@ -1,6 +1,5 @@
 //! Delivers payments to webhooks (following standardwebhooks.com) and to programs.
 
-mod proxy;
 #[cfg(test)]
 mod tests;
 mod url;
@@ -8,6 +7,7 @@ mod webhook;
 
 use super::{Declined, signature};
 use crate::Error;
+use crate::system::proxy_for;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Stdio;
@@ -40,7 +40,7 @@ impl Receiver {
     pub fn webhook(url: &str, secret_file: Option<&Path>) -> Result<Self, Error> {
         let url = WebhookUrl::parse(url).map_err(|why| Error::input(format!("the URL of --webhook {why}")))?;
         let secret = secret_file.map(signature::read).transpose()?;
-        let proxy = proxy::choose(&url, |name| std::env::var(name).ok());
+        let proxy = proxy_for(url.scheme, &url.host, url.port);
         Ok(Self(Target::Webhook(Box::new(Webhook::new(url, secret, proxy, WAIT_TIMEOUT)))))
     }
 

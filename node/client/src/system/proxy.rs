@@ -1,20 +1,25 @@
-//! Chooses the proxy of a webhook from the usual environment variables.
+//! Chooses the proxy of a webhook or a node from the usual environment variables.
 
-use super::url::WebhookUrl;
 use crate::text::clean_text;
 use std::net::IpAddr;
 use ureq::{Proxy, ProxyProtocol};
 
-/// Returns the proxy for a URL. `variable` returns the value of an environment variable.
+/// Returns the environment's proxy for a server.
+pub(crate) fn proxy_for(scheme: &str, host: &str, port: u16) -> Option<Proxy> {
+    choose(scheme, host, port, |name| std::env::var(name).ok())
+}
+
+/// Returns the proxy for a server. `variable` returns the value of an environment variable.
 ///
 /// A variable that names no HTTP or HTTPS proxy is skipped: this build cannot speak SOCKS.
-pub(super) fn choose(url: &WebhookUrl, variable: impl Fn(&str) -> Option<String>) -> Option<Proxy> {
+fn choose(scheme: &str, host: &str, port: u16, variable: impl Fn(&str) -> Option<String>) -> Option<Proxy> {
+    let host = &host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
     let values = |name: &str| [variable(name), variable(&name.to_uppercase())].into_iter().flatten();
-    let exempts = |list: String| clean_text(&list).split([',', ' ']).any(|entry| is_exempt(url, entry));
-    if is_loopback(&url.host) || values("no_proxy").any(exempts) {
+    let exempts = |list: String| clean_text(&list).split([',', ' ']).any(|entry| is_exempt(host, port, entry));
+    if is_loopback(host) || values("no_proxy").any(exempts) {
         return None;
     }
-    let own_variable = format!("{}_proxy", url.scheme);
+    let own_variable = format!("{scheme}_proxy");
     let settings = values(&own_variable).chain(values("all_proxy"));
     let mut proxies = settings.filter_map(|setting| Proxy::new(clean_text(&setting)).ok());
     proxies.find(|proxy| matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https))
@@ -30,17 +35,16 @@ fn is_loopback(host: &str) -> bool {
     }
 }
 
-/// Returns whether an entry of `NO_PROXY` covers a URL.
+/// Returns whether an entry of `NO_PROXY` covers a server.
 ///
 /// An entry is a domain with its subdomains, an address, a network such as `10.0.0.0/8`, or a
 /// pattern that begins or ends with `*`. It may end with a port.
-fn is_exempt(url: &WebhookUrl, entry: &str) -> bool {
+fn is_exempt(host: &str, port: u16, entry: &str) -> bool {
     let entry = entry.to_ascii_lowercase();
-    let host = url.host.as_str();
     if let Some((network, bits)) = entry.split_once('/') {
         return is_in_network(host, network, bits).unwrap_or(false);
     }
-    let entry = entry.strip_suffix(&format!(":{}", url.port)).unwrap_or(&entry).trim_matches(['[', ']']);
+    let entry = entry.strip_suffix(&format!(":{port}")).unwrap_or(&entry).trim_matches(['[', ']']);
     let domain = entry.trim_matches('.');
     let is_in_domain = !domain.is_empty() && (host == domain || host.ends_with(&format!(".{domain}")));
     is_in_domain
@@ -65,7 +69,8 @@ mod tests {
     /// Returns the host of the chosen proxy, or "direct".
     fn route(url: &str, variables: &[(&str, &str)]) -> String {
         let variable = |wanted: &str| variables.iter().find(|(name, _)| *name == wanted).map(|(_, v)| (*v).to_owned());
-        let proxy = choose(&WebhookUrl::parse(url).unwrap(), variable);
+        let uri: ureq::http::Uri = url.parse().unwrap();
+        let proxy = choose(uri.scheme_str().unwrap(), uri.host().unwrap(), uri.port_u16().unwrap_or(80), variable);
         proxy.as_ref().map_or("direct", Proxy::host).to_owned()
     }
 

@@ -1,0 +1,122 @@
+//! Proxy variables: a proxy reaches further nodes, and takes none away.
+
+use crate::shop::connection::tls_before;
+use crate::shop::net::{ANN, Net, SHOP, by};
+use std::net::SocketAddr;
+use std::process::Command;
+use std::sync::{Arc, Mutex};
+use timecoin_harness::{Port, Process, RUNTIME, block_on, run, until};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+
+/// A spelling of 127.0.0.1 that the wallet takes for a name. So the proxy applies, and yet nothing leaves this machine.
+const HOST: &str = "0x7f000001";
+
+/// A server that notes the first HTTP head of each connection, and joins the connection to another server.
+struct Relay {
+    address: SocketAddr,
+    heads: Arc<Mutex<String>>,
+}
+
+impl Relay {
+    /// Starts a relay that answers `CONNECT` with `status`, and passes other requests on.
+    fn start(to: SocketAddr, status: u16) -> Self {
+        let listener = block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        let relay = Self { address: listener.local_addr().unwrap(), heads: Arc::default() };
+        let heads = Arc::clone(&relay.heads);
+        RUNTIME.spawn(async move {
+            while let Ok((mut near, _)) = listener.accept().await {
+                let heads = Arc::clone(&heads);
+                tokio::spawn(async move {
+                    let mut head = String::new();
+                    while !head.ends_with("\r\n\r\n") {
+                        head.push(near.read_u8().await?.into());
+                    }
+                    heads.lock().unwrap().push_str(&head);
+                    let mut far = TcpStream::connect(to).await?;
+                    match head.starts_with("CONNECT") {
+                        true => near.write_all(format!("HTTP/1.1 {status} X\r\n\r\n").as_bytes()).await?,
+                        false => far.write_all(head.as_bytes()).await?,
+                    }
+                    copy_bidirectional(&mut near, &mut far).await
+                });
+            }
+        });
+        relay
+    }
+
+    fn saw(&self, text: &str) -> usize {
+        self.heads.lock().unwrap().matches(text).count()
+    }
+}
+
+/// Returns a network and its public endpoint.
+fn public_net() -> (Net, Port) {
+    let (mut net, port) = (Net::new(), Port::reserve());
+    let listen = format!("rpc.public_listen={}", port.address());
+    net.restart_with(&["--set", &listen, "--set", &format!("rpc.allowed_hosts={HOST}")]);
+    (net, port)
+}
+
+fn behind(net: &Net, proxy: &str, line: &str) -> Command {
+    let mut cli = net.command(line);
+    for (name, value) in [("http_proxy", proxy), ("https_proxy", proxy), ("all_proxy", ""), ("no_proxy", "")] {
+        cli.env(name, value).env_remove(name.to_uppercase());
+    }
+    cli.env_remove("TIME_CLI_COOKIE").env("SSL_CERT_FILE", "root.pem");
+    cli
+}
+
+#[test]
+fn payments_and_subscriptions_reach_a_node_that_only_the_proxy_reaches() {
+    let ((net, public), closed) = (public_net(), Port::reserve());
+    let shop = net.address(SHOP);
+    for scheme in ["http", "https"] {
+        let is_tls = scheme == "https";
+        let secured = |server, name| if is_tls { tls_before(&net, server, name) } else { server };
+        let node = Relay::start(if is_tls { net.port.address() } else { public.address() }, 200);
+        let proxy = Relay::start(secured(node.address, HOST), 200);
+        let setting = format!("{scheme}://ann:p%40ss@{}", secured(proxy.address, "127.0.0.1"));
+        let cookie = if is_tls { format!("--cookie {}", net.cookie().display()) } else { String::new() };
+        let rpc = format!("--rpc {scheme}://{HOST}:{} {cookie}", closed.address().port());
+        let watch = format!("{rpc} watch {shop} --progress {scheme} --from 1 --exec true");
+        let mut watcher = Process::start(&mut behind(&net, &setting, &watch));
+        until("a WebSocket", || node.saw("websocket") > 0);
+        let txid = run(&mut behind(&net, &setting, &format!("{rpc} {} send {shop} 1", by(ANN)))).first_line();
+        while watcher.line().unwrap() != format!("{txid} reported") {}
+        assert_eq!(proxy.saw("Proxy-Authorization: Basic YW5uOnBAc3M="), proxy.saw("CONNECT"));
+        assert_eq!(node.saw("YW5uOnBAc3M="), 0);
+    }
+}
+
+#[test]
+fn a_node_within_reach_answers_whatever_the_proxy_does() {
+    let ((net, public), down) = (public_net(), Port::reserve());
+    let refusing = Relay::start(public.address(), 403);
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let servers = [down.address(), refusing.address, silent.local_addr().unwrap()].map(|at| format!("http://{at}"));
+    for setting in servers.into_iter().chain(["http://[ ".to_owned(), format!("socks5://{}", down.address())]) {
+        run(&mut behind(&net, &setting, &format!("--rpc http://{HOST}:{} getblockcount", public.address().port())))
+            .ok();
+    }
+}
+
+#[test]
+fn a_proxy_gets_no_secret_and_a_failure_names_it_without_its_own() {
+    let (net, closed) = (Net::new(), Port::reserve());
+    let proxy = Relay::start(net.port.address(), 403);
+    let setting = format!("http://ann:secret@{}", proxy.address);
+    let ask = |rpc: &str| behind(&net, &setting, &format!("--rpc http://{rpc} getblockcount"));
+    let node = format!("{HOST}:{}", closed.address().port());
+    for rpc in
+        [format!("bob:word@{node}"), format!("{node}/?key=1"), format!("{node} --cookie {}", net.cookie().display())]
+    {
+        run(&mut ask(&rpc)).fails_with("the proxy was not tried");
+    }
+    run(ask(&node).env("no_proxy", HOST)).fails_with("no node answers");
+    run(&mut ask(&closed.address().to_string())).fails_with("no node answers");
+    assert_eq!(proxy.saw("HTTP"), 0);
+    let ran = run(&mut ask(&node));
+    assert!(ran.err.contains("403") && !ran.err.contains("secret"), "{}", ran.err);
+    ran.fails_with(&format!("through the proxy {}", proxy.address));
+}
