@@ -5,6 +5,7 @@
 //! | `liveness` | Does the chain move, so that waiting can help? |
 //! | `signing` | Does the validator key sign, and if not, when will it? |
 //! | `validators` | How much weight has each bonded key, now and later? |
+//! | `stake` | Which money is bonded for a key, or unbonding? |
 //! | `quorum` | Which validators are online, and are they enough? |
 //! | `upgrade` | Which validators are ready for the next rule set? |
 //! | `sync_state` | Is this node in sync with the network? |
@@ -15,6 +16,7 @@ pub(crate) mod key_elsewhere;
 pub(crate) mod liveness;
 pub mod quorum;
 pub mod signing;
+pub(crate) mod stake;
 pub(crate) mod sync_state;
 pub(crate) mod upgrade;
 pub(crate) mod validators;

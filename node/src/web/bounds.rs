@@ -18,6 +18,7 @@ pub const BEAT_MS_PER_BROWSER: u64 = 2;
 /// Number of transactions per block or address page.
 pub const PAGE_TRANSACTIONS_MAX: usize = 50;
 /// Maximum number of inputs, and of outputs, listed on a payment's page. The rest are only counted.
+/// Also the number of bonds per validator page.
 pub const PAGE_OUTPUTS_MAX: usize = 50;
 /// Number of validators or peers per page.
 pub const PAGE_MEMBERS_MAX: usize = 100;
@@ -26,6 +27,9 @@ pub const BALANCE_OUTPUTS_MAX: usize = 10_000;
 /// Maximum number of output lookups per history page, for payments with several signers. Beyond
 /// this, their spent amounts are omitted.
 pub const HISTORY_OUTPUTS_MAX: usize = 200;
+/// Number of transactions in the blocks that a history page reads for its labels. Beyond this, only
+/// unspent bonds and withdrawals are labelled.
+pub const LABEL_TRANSACTIONS_MAX: usize = 2_000;
 /// Largest version of a QR code: 117 modules on each side. Longer payment requests are refused;
 /// their page would have more than 50 kB.
 pub const QR_CODE_VERSION_MAX: u8 = 25;

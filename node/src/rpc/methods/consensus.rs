@@ -4,14 +4,14 @@ use super::define::{cost, methods};
 use super::headers::validator;
 use super::own_status::{Facts, OwnStatus};
 use crate::clock;
-use crate::query::{RpcError, balance_of};
+use crate::query::RpcError;
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
 use crate::status::health::Margin;
 use crate::status::quorum::{Heard, launch};
 use crate::status::signing::{self, Outlook};
 use crate::status::sync_state::{SyncState, losing_ground, lost_blocks, trend};
-use crate::status::validators::{Membership, ValidatorStatuses};
+use crate::status::validators::ValidatorStatuses;
 use crate::status::{health, key_elsewhere, upgrade};
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
@@ -207,7 +207,7 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
     let outlook = Outlook::of(view);
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let (signing, signing_reason) = signing::state(view);
-    let (sentence, needs_bond) = status_sentence(context, &state, &all, outlook)?;
+    let (sentence, needs_bond) = status_sentence(context, &state, &all, outlook);
     let status = MasternodeStatus {
         validator: key,
         active: member.is_some(),
@@ -242,10 +242,9 @@ fn status_sentence(
     state: &ChainState,
     all: &ValidatorStatuses<'_>,
     outlook: Outlook,
-) -> Result<(String, bool), RpcError> {
+) -> (String, bool) {
     let key = context.view.validator;
     let synced = context.synced();
-    let bond_free = key.and_then(|key| bond_free(context, state, all, &key).transpose()).transpose()?;
     let bond_changes = key.is_some_and(|key| bond_changes(context, state, &key));
     let params = &context.view.genesis.params;
     let heard = Heard::of(&context.view);
@@ -253,7 +252,7 @@ fn status_sentence(
     let has_quorum = heard.is_quorum();
     // The sentence about signing describes lost blocks in more detail.
     let is_awaiting = |sync: &SyncState| matches!(sync, SyncState::Stuck(reason) if lost_blocks(&context.view).as_ref() == Some(reason));
-    let facts = Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_free, bond_changes };
+    let facts = Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_changes };
     let (mut status, needs_bond) = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
         (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) if !is_awaiting(&sync) => {
             (format!("This node does not vote. It is {sync}."), false)
@@ -272,7 +271,7 @@ fn status_sentence(
     let missed_blocks = view.own_votes.missed_blocks.load().as_deref().cloned();
     let lesser = [rules, missed_blocks, view.own_votes.omissions.warning(), health::margin_warning(view)];
     status.extend(lesser.into_iter().flatten().map(warned));
-    Ok((status, needs_bond))
+    (status, needs_bond)
 }
 
 /// Returns whether a transaction in the pool makes or spends a bond for `key`.
@@ -283,22 +282,6 @@ fn bond_changes(context: &Context, state: &ChainState, key: &PublicKey) -> bool 
         let spent = body.outpoints().filter_map(|input| state.bonds.get(input));
         body.outputs.iter().any(is_own) || spent.into_iter().any(|utxo| is_own(&utxo.output))
     })
-}
-
-/// Returns the first height at which a leaving validator's withdrawn bond can be spent.
-fn bond_free(
-    context: &Context,
-    state: &ChainState,
-    all: &ValidatorStatuses<'_>,
-    key: &PublicKey,
-) -> Result<Option<u64>, RpcError> {
-    let is_leaving = all.status(key).is_some_and(|status| status.membership == Membership::Leaving);
-    let sets = [&state.validators, &all.next];
-    let payout = sets.iter().find_map(|set| Some(set.at(set.index_of(key)?)?.payout)).filter(|_| is_leaving);
-    match payout {
-        Some(payout) => Ok(balance_of(context, &payout, usize::MAX)?.0.unbonding_until),
-        None => Ok(None),
-    }
 }
 
 /// Returns whether `key` precommitted the last block; unknown if it had no vote then.

@@ -1,9 +1,10 @@
 //! The page of an address: its money and its payments.
 
+use super::bonding::Bonding;
 use super::{Frame, parameter};
 use crate::query::{Entry, Extent, History, Reader, RpcError, balance_of, history_of, memo_text, status_name};
 use crate::store::Heights;
-use crate::web::bounds::{BALANCE_OUTPUTS_MAX, HISTORY_OUTPUTS_MAX, PAGE_TRANSACTIONS_MAX};
+use crate::web::bounds::{BALANCE_OUTPUTS_MAX, HISTORY_OUTPUTS_MAX, LABEL_TRANSACTIONS_MAX, PAGE_TRANSACTIONS_MAX};
 use crate::web::live::Subject;
 use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money};
@@ -52,6 +53,8 @@ struct Payment {
     /// Money that the address gained or lost, if it is known.
     amount: Option<Money>,
     memo: Option<String>,
+    is_reward: bool,
+    bonding: Option<Bonding>,
 }
 
 pub async fn show(
@@ -98,13 +101,15 @@ fn read(
         ("Rewards, paid when the epoch ends", balance.rewards),
     ];
     let others = parts.into_iter().filter(|(_, amount)| *amount > Amount::ZERO);
+    let mut budget = LABEL_TRANSACTIONS_MAX;
+    let labelled = |entry| payment(entry, Bonding::of_entry(context, owner, entry, &mut budget));
     Ok(Address {
         frame,
         address: Id::new(context.address(owner)),
         spendable: Money(balance.spendable),
         is_partial: !is_whole,
         others: others.map(|(name, amount)| Part { name, amount: Money(amount) }).collect(),
-        entries: pool.iter().chain(&blocks).map(payment).collect(),
+        entries: pool.iter().chain(&blocks).map(labelled).collect(),
         is_first: before.is_none(),
         next: next.or(earlier).map(|(height, position)| format!("{height}-{position}")),
         first_block: context.view.chain.kept().iter().next().filter(|first| first.0 > 1),
@@ -112,17 +117,26 @@ fn read(
     })
 }
 
-fn payment(entry: &Entry) -> Payment {
+fn payment(entry: &Entry, bonding: Option<Bonding>) -> Payment {
     let (sign, amount) = match (entry.received, entry.spent) {
         (_, None) => ("", None),
         (received, Some(spent)) if received >= spent => ("+", received.checked_sub(spent)),
         (received, Some(spent)) => ("−", spent.checked_sub(received)),
     };
-    let status = match (&entry.status, entry.position) {
-        (_, Some(0)) => Some("rewards".to_owned()),
-        (Status::Final(_) | Status::Committed(_), _) => None,
-        (status, _) => Some(format!("not final: {}", status_name(status).as_str())),
+    let is_reward = entry.position == Some(0);
+    let status = match &entry.status {
+        Status::Final(_) | Status::Committed(_) => None,
+        status => Some(format!("not final: {}", status_name(status).as_str())),
     };
-    let memo = memo_text(&entry.memo).filter(|_| entry.position != Some(0)).map(str::to_owned);
-    Payment { txid: Id::new(entry.txid), status, time: Moment(entry.time_ms), sign, amount: amount.map(Money), memo }
+    let memo = memo_text(&entry.memo).filter(|_| !is_reward).map(str::to_owned);
+    Payment {
+        txid: Id::new(entry.txid),
+        status,
+        time: Moment(entry.time_ms),
+        sign,
+        amount: amount.map(Money),
+        memo,
+        is_reward,
+        bonding,
+    }
 }

@@ -1,5 +1,6 @@
 //! The page of a block, by height or by hash.
 
+use super::validator::is_known;
 use super::{Frame, paid, parameter};
 use crate::query::{Reader, RpcError};
 use crate::web::bounds::PAGE_TRANSACTIONS_MAX;
@@ -47,8 +48,8 @@ struct Payment {
 #[derive(Debug)]
 struct Facts {
     proposer: Id,
-    /// Whether the proposer is a current validator, and so listed on the validators page.
-    is_member: bool,
+    /// Whether the proposer still has a page.
+    has_page: bool,
     signatures: usize,
     round: u32,
     epoch: u64,
@@ -93,8 +94,8 @@ pub async fn show(
         return Ok(site.missing(root, "This node does not have this block", &said, &text));
     };
     let state = site.context.view.state.load_full();
-    let is_member = state.is_validator(&found.block.header.proposer);
-    Ok(page(StatusCode::OK, &block(site.frame(root, ""), &found, tip, from, is_member)))
+    let has_page = is_known(&state, &found.block.header.proposer);
+    Ok(page(StatusCode::OK, &block(site.frame(root, ""), &found, tip, from, has_page)))
 }
 
 /// Returns the height of the block with this hash, genesis included.
@@ -105,7 +106,7 @@ pub fn height_of(context: &Reader, hash: &BlockHash) -> std::result::Result<Opti
     Ok(context.pinned().chain.height_of(hash)?)
 }
 
-fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, is_member: bool) -> Block {
+fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, has_page: bool) -> Block {
     let CommittedBlock { block, commit } = found;
     let header = &block.header;
     let total = block.transactions.len();
@@ -128,7 +129,7 @@ fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, is_memb
         after: from.checked_add(PAGE_TRANSACTIONS_MAX).filter(|next| *next < total),
         facts: Some(Facts {
             proposer: Id::new(header.proposer),
-            is_member,
+            has_page,
             signatures: commit.signatures.len(),
             round: commit.round.0,
             epoch: header.epoch.0,

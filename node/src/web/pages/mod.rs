@@ -2,12 +2,14 @@
 
 mod address;
 mod block;
+mod bonding;
 mod network;
 mod overview;
 mod payment;
 mod receipt;
 mod request;
 mod search;
+mod validator;
 mod validators;
 
 use super::root::Root;
@@ -20,7 +22,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::get;
 use std::sync::{Arc, LazyLock};
-use timecoin_protocol::address::{AddressError, Owner};
+use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::{Lock, Output, Transaction};
 
@@ -52,6 +54,7 @@ pub fn router(site: Arc<Site>) -> Router {
         .route("/address/{address}", get(address::show))
         .route("/address/{address}/request", get(request::show))
         .route("/validators", get(validators::show))
+        .route("/validator/{key}", get(validator::show))
         .route("/network", get(network::show))
         .route("/search", get(search::show))
         .route("/style.css", file("text/css; charset=utf-8", STYLE))
@@ -71,6 +74,7 @@ pub fn router(site: Arc<Site>) -> Router {
 struct Frame {
     root: Root,
     network: String,
+    is_test_money: bool,
     files: &'static str,
     /// The active navigation entry.
     place: &'static str,
@@ -97,6 +101,7 @@ impl Site {
         Frame {
             root,
             network,
+            is_test_money: self.context.network() != NetworkKind::Mainnet,
             files: &FILES,
             place,
             version: None,

@@ -1,5 +1,6 @@
 //! The page of a payment: its progress, causes of delay, inputs and outputs.
 
+use super::bonding::Bonding;
 use super::{Frame, outputs, paid};
 use crate::query::{Progress, Reader, RpcError, duration, memo_text};
 use crate::view::Outcome;
@@ -81,6 +82,7 @@ struct Spent {
 
 #[derive(Debug)]
 struct Made {
+    bonding: Option<Bonding>,
     owner: Id,
     note: Option<&'static str>,
     amount: Money,
@@ -239,5 +241,10 @@ fn made(context: &Reader, (output, is_change): (&Output, bool)) -> Made {
         Lock::Bond { .. } => Some("bond of a validator"),
         Lock::Unbonding { .. } => Some("withdrawn bond"),
     };
-    Made { owner: Id::new(context.address(output.lock.owner())), note, amount: Money(output.amount) }
+    Made {
+        owner: Id::new(context.address(output.lock.owner())),
+        note,
+        amount: Money(output.amount),
+        bonding: Bonding::of_output(context, output),
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::block::height_of;
 use super::parameter;
+use super::validator::is_known;
 use crate::query::{Reader, RpcError};
 use crate::web::Site;
 use crate::web::root::Root;
@@ -56,6 +57,6 @@ fn place_of(context: &Reader, id: Txid) -> std::result::Result<Option<String>, R
     if context.view.try_outcome(&id)?.is_some() {
         return Ok(Some(format!("payment/{id}")));
     }
-    let is_validator = context.view.state.load().is_validator(&PublicKey(id.0));
-    Ok(is_validator.then(|| format!("validators#{id}")))
+    let is_validator = is_known(&context.view.state.load(), &PublicKey(id.0));
+    Ok(is_validator.then(|| format!("validator/{id}")))
 }

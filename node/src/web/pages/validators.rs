@@ -30,15 +30,15 @@ struct Validators {
 }
 
 #[derive(Debug)]
-struct Member {
-    key: Id,
-    state: String,
-    evidence: Option<String>,
-    weight: Money,
+pub(super) struct Member {
+    pub key: Id,
+    pub state: String,
+    pub evidence: Option<String>,
+    pub weight: Money,
     /// The bond, unless it equals the weight.
-    bond: Option<Money>,
-    share: String,
-    signed: String,
+    pub bond: Option<Money>,
+    pub share: String,
+    pub signed: String,
 }
 
 pub async fn show(
@@ -93,7 +93,7 @@ fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, is_missing: bool) -> Stri
     full_epoch.map_or_else(|| stage.to_owned(), |full| format!("{stage}; full vote in epoch {full} if it signs"))
 }
 
-fn members<'a>(
+pub(super) fn members<'a>(
     view: &View,
     state: &ChainState,
     all: &ValidatorStatuses<'_>,

@@ -197,6 +197,7 @@ fn pages_fit_a_telephone_and_show_a_payment_at_once() {
         format!("address/{PAYEE}/request?amount=12.5&reference=order-17&label=Tea%20shop"),
         "block/1".to_owned(),
         "validators".to_owned(),
+        format!("validator/{}", dev.client(&["masternodelist"])[0]["key"].as_str().unwrap()),
         "network".to_owned(),
         "search?q=nothing".to_owned(),
     ];
@@ -231,9 +232,10 @@ fn pages_fit_a_telephone_and_show_a_payment_at_once() {
 
     if let Ok(directory) = std::env::var("TIMECOIN_WRITE_SCREENSHOTS") {
         dev.pay_for(Duration::from_secs(300));
-        for (name, path) in ["overview", "payment", "address", "request", "block", "validators", "network", "missing"]
-            .iter()
-            .zip(&paths)
+        for (name, path) in
+            ["overview", "payment", "address", "request", "block", "validators", "validator", "network", "missing"]
+                .iter()
+                .zip(&paths)
         {
             for (kind, width, height, is_dark) in [("", 1_000, 1_150, false), ("-small", NARROW, 1_400, true)] {
                 browser.look(width, height, is_dark);

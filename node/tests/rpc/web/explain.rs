@@ -30,7 +30,7 @@ async fn a_payment_that_is_voted_on_names_who_has_not_voted() {
     let (page, cause) = reason(&site, txid, "votes").await;
     let validator = crate::support::key(1).public();
     assert_eq!(cause["validators"], json!([validator]));
-    assert!(page.contains(&format!("/validators#{validator}")), "{page}");
+    assert!(page.contains(&format!("/validator/{validator}")), "{page}");
 }
 
 #[tokio::test]

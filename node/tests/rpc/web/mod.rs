@@ -4,3 +4,4 @@ mod explain;
 mod node;
 mod pages;
 mod site;
+mod stake;

@@ -63,7 +63,7 @@ async fn a_search_leads_to_whatever_has_this_name() {
         (site.node.view.genesis_hash.to_string(), "/block/0".to_owned()),
         (format!("+{}++", paid.txid().to_string().to_uppercase()), format!("/payment/{}", paid.txid())),
         (address(3), format!("/address/{}", address(3))),
-        (validator.to_string(), format!("/validators#{validator}")),
+        (validator.to_string(), format!("/validator/{validator}")),
     ] {
         let response = site.get(&format!("/search?q={text}")).await;
         assert_eq!((response.status, response.header("location")), (303, Some(format!(".{place}").as_str())), "{text}");

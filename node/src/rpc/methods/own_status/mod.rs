@@ -2,6 +2,7 @@
 
 use crate::status::liveness::Liveness;
 use crate::status::signing::Outlook;
+use crate::status::stake::{stakes_of, unbonding};
 use crate::status::validators::{Membership, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{real_total, real_weight};
 use schemars::JsonSchema;
@@ -42,8 +43,6 @@ pub struct Facts<'a> {
     pub has_quorum: bool,
     /// Signing state of the key, and its prospects.
     pub outlook: Outlook,
-    /// Height from which a withdrawn bond can be spent, if it is known.
-    pub bond_free: Option<u64>,
     /// Whether a transaction in the pool changes the key's bond.
     pub bond_changes: bool,
 }
@@ -60,9 +59,29 @@ impl Facts<'_> {
         if let Some(sentence) = self.uncertainty() {
             return sentence;
         }
+        format!("{}{}", self.standing(key), self.unbonding(key))
+    }
+
+    /// Returns a sentence about the withdrawn bonds of `key` that are still locked, or an empty string.
+    fn unbonding(&self, key: &PublicKey) -> String {
+        let Some((amount, height)) = unbonding(self.state, &stakes_of(self.state, self.params, key)) else {
+            return String::new();
+        };
+        let wait = self.span_of(height.saturating_sub(self.state.height.next().0));
+        let amount = crate::wallet::format_time(amount);
+        format!(" {amount} TIME are unbonding, and can be spent from block {height} on, in about {wait}.")
+    }
+
+    /// Describes the vote of a key whose bond is known.
+    fn standing(&self, key: &PublicKey) -> String {
         let all = ValidatorStatuses::of(self.state, self.params);
         let Some(status) = self.status(key, &all) else { return without_bond(key, &all) };
         match (status.membership, self.not_signing()) {
+            (Membership::Removed, _) if all.bond(key).0 == 0 => {
+                "This node lost its vote for good, because its key signed messages that contradict each other. A \
+                 tenth of its withdrawn bond burns when it is spent. Only a new key can vote."
+                    .to_owned()
+            }
             (Membership::Removed, _) => {
                 "This node lost its vote for good, because its key signed messages that contradict \
                                     each other. Withdraw the bond with `time-cli unbond`, and bond it for a new key; a \
@@ -165,15 +184,12 @@ impl Facts<'_> {
 
     /// Describes a key that has weight, but no bond that is enough for it.
     fn leaving(&self, status: &ValidatorStatus) -> String {
-        let free =
-            self.bond_free.map_or_else(String::new, |height| format!(" The bond can be spent from block {height} on."));
         let Some(epoch) = status.epoch else {
-            return format!(
-                "This node votes without a bond until another key has weight; keep it running, or the chain halts.{free}"
-            );
+            return "This node votes without a bond until another key has weight; keep it running, or the chain halts."
+                .to_owned();
         };
         let (last, rest) = (epoch.saturating_sub(1), self.minutes_to(epoch));
-        format!("This node votes to the end of epoch {last}, for about {rest}; keep it running until then.{free}")
+        format!("This node votes to the end of epoch {last}, for about {rest}; keep it running until then.")
     }
 
     /// Returns the remedy and the reason if signing is not enabled.
@@ -202,13 +218,17 @@ impl Facts<'_> {
         format!("from epoch {epoch} on, in about {}", self.minutes_to(epoch))
     }
 
-    /// Returns the minimum time until an epoch starts. During a halt no time is known, only the blocks.
+    /// Returns the minimum time until an epoch starts.
     fn minutes_to(&self, epoch: u64) -> String {
         let ChainState { height, epoch: present, epoch_start, .. } = self.state;
         let length = self.params.epoch_blocks;
         let rest = epoch_start.0.saturating_add(length).saturating_sub(height.0.saturating_add(1));
         let more = epoch.saturating_sub(present.0 + 1).saturating_mul(length);
-        let blocks = rest.saturating_add(more).max(1);
+        self.span_of(rest.saturating_add(more).max(1))
+    }
+
+    /// Returns the time that some blocks take. During a halt no time is known, only their number.
+    fn span_of(&self, blocks: u64) -> String {
         match self.outlook.liveness {
             Liveness::Stalled if blocks == 1 => "1 block".to_owned(),
             Liveness::Stalled => format!("{blocks} blocks"),

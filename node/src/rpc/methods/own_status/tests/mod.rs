@@ -55,7 +55,6 @@ fn facts(byte: u8, state: &ChainState) -> Facts<'_> {
         has_peers: true,
         has_quorum: true,
         outlook: outlook(Signing::Enabled),
-        bond_free: None,
         bond_changes: false,
     }
 }
@@ -165,11 +164,16 @@ fn a_node_that_hears_too_few_does_not_claim_to_vote() {
 fn a_leaving_node_hears_how_long_it_is_needed_and_when_the_money_is_free() {
     let mut state = state();
     Arc::make_mut(&mut state.bonds).retain(|_, utxo| utxo.output != bond(1));
-    let leaving = Facts { bond_free: Some(77), ..facts(1, &state) }.sentence();
+    let output = Output { lock: Lock::Unbonding { validator: key(1), owner: Owner([7; 20]) }, ..bond(1) };
+    Arc::make_mut(&mut state.bonds)
+        .insert(OutPoint { txid: Txid([7; 32]), index: 0 }, Utxo { output, height: 1, coinbase: false });
+    assert!(!said(2, &state).contains("unbonding"));
+    assert!(!said(1, &ChainState { height: Height(1_800), ..state.clone() }).contains("unbonding"));
+    let leaving = said(1, &state);
     assert_eq!(
         leaving,
-        "This node votes to the end of epoch 1, for about 20 min; keep it running until then. The bond can be spent \
-         from block 77 on."
+        "This node votes to the end of epoch 1, for about 20 min; keep it running until then. 1000 TIME are \
+         unbonding, and can be spent from block 1801 on, in about 30 min."
     );
     let offender = Offender { kind: EvidenceKind::DoubleSeal, height: Height(1) };
     let offenders = Arc::new(BTreeMap::from([(key(1), offender)]));
