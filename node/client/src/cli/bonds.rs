@@ -1,10 +1,12 @@
 //! `time-cli bond` and `time-cli unbond`: joining and leaving the validator set.
 
+mod leaving;
 mod listed;
 mod network_key;
 mod rewards;
 mod weight;
 
+pub(super) use leaving::{tell_of_withdrawals, warn_of_burning};
 pub(super) use network_key::read_validator_key;
 
 use super::draft_file::DraftFile;
@@ -17,7 +19,7 @@ use crate::exit::Exit;
 use crate::wallet::{BuildError, check_fee, fee_limit, format_time, read_address, read_key, unsigned, withdrawal};
 use crate::{Chain, Error, Observer, Order, Wallet};
 use clap::Args;
-use listed::{Listed, bonds_of};
+use listed::{Listed, bonds_of, holders};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -145,7 +147,7 @@ impl UnbondArgs {
         let rate = self.fee.fee_rate.unwrap_or(fee_rate(chain.client()).await?);
         let limits = limits(&chain.client().chain_info().await?);
         let mut holdings = Vec::new();
-        for owner in wallet.owners().await? {
+        for owner in holders(chain, &wallet.owners().await?).await? {
             let key = wallet.public_key(&owner).ok_or(BuildError::KeyMissing(owner))?;
             let found = bonds_of(chain, &owner).await?;
             holdings.extend(found.into_iter().map(|(validator, bonds)| Holding { key, validator, bonds }));
@@ -165,15 +167,22 @@ impl UnbondArgs {
                 transactions.push(unsigned(body));
             }
         }
+        warn_of_burning(chain, &transactions, output).await;
         if let Some(file) = file {
-            return file.export(&wallet, &wallet.draft_of(transactions), output).await.map(|()| Exit::Ok);
+            file.export(&wallet, &wallet.draft_of(transactions), output).await?;
+            leaving::tell_of_draft(chain, output).await;
+            return Ok(Exit::Ok);
         }
+        let mut payments = Vec::new();
         let mut printer = Printer::new(output);
         for transaction in &transactions {
             let transaction = wallet.signed(transaction, None).await?;
             printer.sending(&transaction);
-            printer.paid(&chain.send(&transaction, *max_fee, Duration::from_secs(*wait)).await?);
+            let paid = chain.send(&transaction, *max_fee, Duration::from_secs(*wait)).await?;
+            printer.paid(&paid);
+            payments.push(paid);
         }
+        tell_of_withdrawals(chain, &payments, output).await;
         Ok(Exit::Ok)
     }
 }

@@ -1,6 +1,6 @@
 //! `time-cli sign` and `time-cli submit`: payments that are signed on another machine.
 
-use super::bonds::read_validator_key;
+use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
 use super::draft_file::{DraftFile, is_bonded, read_draft, txids};
 use super::node_args::NodeArgs;
 use super::output::{Output, table};
@@ -213,13 +213,17 @@ impl SubmitArgs {
             let chain = source.chain(node, output).await?;
             self.check(&draft, &chain, output).await?;
             warn_unless_recorded(&draft, None, output).await?;
-            chain.submit(&draft, wait, printer).await?;
+            warn_of_burning(&chain, draft.transactions(), output).await;
+            let payments = chain.submit(&draft, wait, printer).await?;
+            tell_of_withdrawals(&chain, &payments, output).await;
         } else {
             let wallet = source.open_locked(node, output).await?;
             self.check(&draft, wallet.chain(), output).await?;
             warn_unless_recorded(&draft, Some(&wallet), output).await?;
-            wallet.submit_checked(&draft, self.again, wait, printer).await?;
+            warn_of_burning(wallet.chain(), draft.transactions(), output).await;
+            let payments = wallet.submit_checked(&draft, self.again, wait, printer).await?;
             wallet.journal.flush().await;
+            tell_of_withdrawals(wallet.chain(), &payments, output).await;
         }
         Ok(Exit::Ok)
     }

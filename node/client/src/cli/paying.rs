@@ -8,7 +8,7 @@ use super::terminal::agrees;
 use crate::send::is_cancellation;
 use crate::text::clean_text;
 use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
-use crate::{Earlier, Error, Observer, Order, Paid, Wallet};
+use crate::{Balance, Earlier, Error, Observer, Order, Paid, Wallet};
 use clap::Args;
 use serde_json::json;
 use std::path::PathBuf;
@@ -91,6 +91,18 @@ impl FeeArgs {
 
     /// Pays an order and prints the result. Returns `None` if it wrote a draft instead.
     pub async fn pay(&self, wallet: &Wallet, order: Order, printer: &mut Printer) -> Result<Option<Paid>, Error> {
+        let result = self.pay_or_draft(wallet, order, printer).await;
+        // Programs may read all of standard error as one object, and have `balance`.
+        if matches!(result, Err(Error::Build(BuildError::Coins(SelectionError::Insufficient { .. }))))
+            && !printer.output.json
+            && let Ok(balance) = wallet.balance().await
+        {
+            locked_money(&balance).iter().for_each(|text| printer.output.warn(text));
+        }
+        result
+    }
+
+    async fn pay_or_draft(&self, wallet: &Wallet, order: Order, printer: &mut Printer) -> Result<Option<Paid>, Error> {
         let order = self.apply(order);
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
         if let Some(txid) = self.forget {
@@ -119,6 +131,15 @@ impl FeeArgs {
         wallet.journal.flush().await;
         Ok(Some(paid))
     }
+}
+
+/// Names the money that a wallet owns, but has at stake.
+fn locked_money(balance: &Balance) -> Vec<String> {
+    let free = balance.unbonding_until.map(|height| format!(", and not all free before block {height}"));
+    let parts =
+        [(balance.bonded, "bonded".to_owned()), (balance.unbonding, format!("unbonding{}", free.unwrap_or_default()))];
+    let held = parts.into_iter().filter(|(units, _)| *units > 0);
+    held.map(|(units, state)| format!("a further {} TIME are {state}", format_time(Amount(units)))).collect()
 }
 
 /// Prints the progress and the result of a payment.

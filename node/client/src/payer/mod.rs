@@ -10,6 +10,7 @@
 //! | `step` | the state of one call, and its next steps |
 //! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
 //! | `funding` | coins and the transaction |
+//! | `stake` | bonds that would lose money |
 //! | `prepare` | the next step, under the journal's lock |
 //! | `live` | the result of a call that fails while an attempt lives |
 //! | `run` | sending and reporting |
@@ -25,6 +26,7 @@ mod live;
 mod prepare;
 mod queue;
 mod run;
+mod stake;
 mod step;
 mod unfinished;
 mod vouchers;

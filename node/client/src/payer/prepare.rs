@@ -2,6 +2,7 @@
 
 use super::earlier::{refuse_repeat, warning_of_repeat};
 use super::funding::{is_anchor_busy, reserved};
+use super::stake::naming_attempt;
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::journal::{Open, Record, Stage};
@@ -72,6 +73,7 @@ impl Wallet {
         if let Some(step) = run.heed(copied?)? {
             return Ok(step);
         }
+        self.chain.refuse_slashed(&outputs).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
         let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs, offer)).await? {
             Break(step) => return Ok(step),
             Continue(attempt) => attempt,

@@ -105,6 +105,7 @@ impl Chain {
         if let Some(paid) = self.winner(only).await {
             return Ok(Settled::Paid(paid));
         }
+        self.refuse_slashed(&transaction.body.outputs).await?;
         observer.sending(transaction);
         // The signer has seen the fee.
         self.settle(transaction, only, transaction.body.fee(), wait).await

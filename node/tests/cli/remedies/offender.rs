@@ -1,9 +1,10 @@
 //! A validator that has lost its vote (`SPEC.md` X-7, L-12).
 
-use super::site::{SHORT, Site, command_in, time, word_after};
+use super::site::{LONG, SHORT, Site, command_in, time, word_after};
 use libp2p::identity::Keypair;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
+use timecoin_harness::http::fetch;
 use timecoin_harness::soon;
 use timecoin_node::config::read_genesis;
 use timecoin_node::network::{self, Command, Event, NetworkConfig};
@@ -15,6 +16,8 @@ use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::{Topic, Vote, VoteBundle};
 use tokio_util::sync::CancellationToken;
+
+const BOND: &str = "time-cli bond 2000 --validator-key my-node/validator.key";
 
 /// Gossips two contradicting votes of `my-node` to `founder`, from a peer that lives as long as
 /// the runtime.
@@ -41,6 +44,39 @@ async fn accuse(site: &Site) {
     });
 }
 
+/// Returns the explorer's page of `my-node`.
+fn own_page(site: &mut Site) -> String {
+    let host = site.output("echo $TIMED_WEB__LISTEN");
+    fetch(&format!("http://{host}").into(), &format!("GET /validator/{} HTTP/1.0\r\nHost: {host}", site.key("my-node")))
+}
+
+/// Regression test: a bond for a slashed key was made, and a tenth of it burned.
+#[test]
+fn evidence_stops_new_bonds_and_signed_files_but_not_the_result_of_a_paid_one_l_12() {
+    let mut site = Site::with_wallet(LONG);
+    site.run("export TIME_CLI_COOKIE=my-node/data/rpc.cookie");
+    let txid = |printed: String| printed.lines().next().unwrap().to_owned();
+    let paid = txid(site.output(&format!("{BOND} --id a --unsigned a.json")));
+    site.run("time-cli sign a.json --yes; time-cli submit a.json");
+    let signed = txid(site.output(&format!("{BOND} --id b --unsigned b.json")));
+    site.run("time-cli sign b.json --yes");
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(accuse(&site));
+    let key = site.key("my-node").to_string();
+    site.until("time-cli --json listoffenders", |list| list.contains(&key));
+    assert!(own_page(&mut site).contains("To be slashed"));
+
+    assert_eq!(txid(site.output(&format!("{BOND} --id a"))), paid);
+    assert_eq!(txid(site.output("time-cli submit a.json")), paid);
+    let why = "is about to be slashed";
+    site.refused("time-cli submit b.json", 2, &[why]);
+    let said = site.refused(&format!("{BOND} --id b"), 1, &[why, &signed]);
+    site.run(&command_in(&said, "time-cli cancel").replace("TXID", &signed));
+    site.refused(BOND, 2, &[why]);
+    site.refused(&format!("{BOND} --unsigned c.json"), 2, &[why]);
+    assert_eq!(site.ask("my-node", "balance")["bonded"], time(3_000));
+}
+
 #[test]
 fn an_offender_withdraws_nine_tenths_and_votes_with_a_new_key_l_12() {
     let mut site = Site::with_wallet(SHORT);
@@ -50,7 +86,10 @@ fn an_offender_withdraws_nine_tenths_and_votes_with_a_new_key_l_12() {
     let status = "timed validator status --config my-node/config.toml";
     site.until(status, |status| status.contains("lost its vote for good"));
     let unbond = command_in(&site.output(status), "time-cli");
+    site.refused(BOND, 2, &["is slashed", "a tenth of this bond would burn"]);
     site.run(&unbond);
+    assert!(site.ran.err.contains("99.999999 of these 999.99999 TIME burn"), "{}", site.ran.err);
+    site.until(status, |status| status.contains("A tenth of its withdrawn bond burns"));
 
     site.run("timed init --dir new-node --genesis genesis.toml");
     site.start("new-node");
@@ -65,4 +104,9 @@ fn an_offender_withdraws_nine_tenths_and_votes_with_a_new_key_l_12() {
     let sum = |side: &str| spent[side].as_array().unwrap().iter().map(|one| one["amount"].as_u64().unwrap()).sum();
     let (taken, left): (u64, u64) = (sum("vin"), sum("vout"));
     assert!((time(99)..time(101)).contains(&(taken - left)), "{spent}");
+
+    // Nothing in the ledger names the key any more.
+    site.await_blocks("my-node");
+    site.refused(BOND, 2, &["is slashed"]);
+    assert!(own_page(&mut site).contains("Slashed in block"));
 }

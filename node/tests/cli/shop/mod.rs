@@ -6,6 +6,7 @@
 mod accounts;
 mod addresses;
 mod aged;
+mod bonds;
 mod books;
 mod bursts;
 mod checkpoints;

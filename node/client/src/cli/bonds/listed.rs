@@ -10,6 +10,11 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::Input;
 use timecoin_protocol::validator::Weight;
 
+/// Number of addresses with which a bisection begins. They fit one call.
+const SURVEYED_MAX: usize = 800;
+/// Number of addresses at which a bisection ends, since listing them takes no more calls.
+const LISTED_MAX: usize = 4;
+
 /// The facts about a validator that decide what a bond does.
 pub(super) struct Listed {
     pub key: PublicKey,
@@ -70,6 +75,24 @@ impl Listed {
     pub fn will_vote(&self) -> bool {
         self.bonded > Amount::ZERO && !self.is_removed()
     }
+}
+
+/// Returns the owners that may have bonds, in order. The first, which `bond` uses, is always among them.
+///
+/// A node sums up many addresses in one call, but lists the outputs of only one. So the others are
+/// found by bisection.
+pub(super) async fn holders(chain: &Chain, owners: &[Owner]) -> Result<Vec<Owner>, Error> {
+    let Some((home, others)) = owners.split_first() else { return Ok(Vec::new()) };
+    let mut holders = vec![*home];
+    let mut open: Vec<&[Owner]> = others.chunks(SURVEYED_MAX).rev().collect();
+    while let Some(part) = open.pop() {
+        if part.len() <= LISTED_MAX {
+            holders.extend(part);
+        } else if chain.survey(part).await?.balance.bonded > 0 {
+            open.extend(part.chunks(part.len().div_ceil(2)).rev());
+        }
+    }
+    Ok(holders)
 }
 
 /// Returns the bonds of an owner, by validator.
