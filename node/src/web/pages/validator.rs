@@ -8,7 +8,7 @@ use crate::view::real_weight;
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
 use crate::web::root::Root;
-use crate::web::text::{Id, Moment, Money, sentence};
+use crate::web::text::{Id, Moment, Money};
 use crate::web::{Site, page};
 use askama::Template;
 use axum::extract::{Path, RawQuery, State};
@@ -26,7 +26,8 @@ use timecoin_protocol::validator::Height;
 struct Validator {
     frame: Frame,
     member: Member,
-    state: String,
+    /// The kind of its equivocation, if any.
+    offence: Option<String>,
     /// Height of the block that took its vote.
     slashed_at: Option<Height>,
     next_weight: Money,
@@ -84,7 +85,9 @@ pub async fn show(
     if from >= stakes.len() && number > 1 {
         return Ok(site.missing(root, "There is no such page", "This validator has fewer bonds.", ""));
     }
-    let is_offender = member.evidence.is_some();
+    let slashed = state.offenders.get(&key);
+    let offence = slashed.map(|offender| offender.kind).or_else(|| view.accused.get(&key).map(|kind| *kind));
+    let is_offender = offence.is_some();
     let payee = state.validators.index_of(&key).and_then(|index| state.validators.at(index)).map(|own| own.payout);
     let largest = stakes.first().filter(|stake| stake.free_from.is_none() && !is_offender);
     let later_payee = largest.map(|stake| *stake.utxo.output.lock.owner()).filter(|owner| Some(*owner) != payee);
@@ -92,9 +95,9 @@ pub async fn show(
     let shown = stakes.iter().skip(from).take(PAGE_OUTPUTS_MAX);
     let validator = Validator {
         frame: site.live_frame(root, "", version),
-        state: sentence(&member.state),
+        offence: offence.map(|kind| kind.to_string().replace('_', " ")),
         member,
-        slashed_at: state.offenders.get(&key).map(|offender| offender.height),
+        slashed_at: slashed.map(|offender| offender.height),
         next_weight: Money(Amount(real_weight(&statuses.next, &key).0)),
         bonded: Money(Amount(statuses.bond(&key).0)),
         unbonding: unbonding(&state, &stakes).map(|(amount, _)| Money(amount)),

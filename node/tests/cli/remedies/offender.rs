@@ -89,6 +89,7 @@ fn an_offender_withdraws_nine_tenths_and_votes_with_a_new_key_l_12() {
     site.refused(BOND, 2, &["is slashed", "a tenth of this bond would burn"]);
     site.run(&unbond);
     assert!(site.ran.err.contains("99.999999 of these 999.99999 TIME burn"), "{}", site.ran.err);
+    assert!(site.ran.err.contains("its node may stop"), "{}", site.ran.err);
     site.until(status, |status| status.contains("A tenth of its withdrawn bond burns"));
 
     site.run("timed init --dir new-node --genesis genesis.toml");

@@ -111,7 +111,8 @@ impl Schedule {
 
     /// Says how long the node of `key` is needed after a withdrawal in `epoch` (E-6). `list` follows the withdrawal.
     fn duty(&self, list: &[Listed], key: PublicKey, epoch: u64) -> String {
-        let Some(listed) = list.iter().find(|listed| listed.key == key) else {
+        let Some(listed) = list.iter().find(|listed| listed.key == key && (listed.is_member || !listed.is_removed()))
+        else {
             return format!("key {key} has no vote, so its node may stop");
         };
         let last = epoch.saturating_add(1);

@@ -21,6 +21,8 @@ pub(super) struct Listed {
     /// The receiver of the rewards. It follows a change of the bonds within two epochs.
     pub payout: String,
     pub status: Option<String>,
+    /// Whether it is in this epoch's set.
+    pub is_member: bool,
     /// Weight in the next epoch.
     pub next_weight: Weight,
     /// Projected weight in the epoch after the next.
@@ -53,6 +55,7 @@ impl Listed {
                 },
             key: entry.validator.key,
             payout: entry.validator.payout,
+            is_member: entry.index.is_some(),
             status: entry.status,
             next_weight: entry.next_weight,
             bonded: Amount(entry.bonded.0),

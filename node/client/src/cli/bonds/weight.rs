@@ -180,6 +180,7 @@ mod tests {
             bond: None,
             vote: None,
             withdrawing: Amount::ZERO,
+            is_member: true,
             is_absent: false,
         };
         (1..=4).map(founder).collect()
