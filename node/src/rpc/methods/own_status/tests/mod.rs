@@ -177,7 +177,9 @@ fn a_leaving_node_hears_how_long_it_is_needed_and_when_the_money_is_free() {
     );
     let offender = Offender { kind: EvidenceKind::DoubleSeal, height: Height(1) };
     let offenders = Arc::new(BTreeMap::from([(key(1), offender)]));
-    let removed = said(1, &ChainState { offenders, ..state });
+    let slashed = ChainState { offenders, ..state };
+    assert!(!said(1, &slashed).contains("time-cli unbond"), "no bond is left to withdraw");
+    let removed = said(1, &with_bond(&slashed, 1));
     assert!(removed.contains("lost its vote for good") && removed.contains("time-cli unbond"), "{removed}");
 }
 
