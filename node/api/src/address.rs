@@ -46,7 +46,7 @@ results! {
         pub committed: Amount,
         /// Incoming money of transactions that are neither final nor contested.
         pub pending: Amount,
-        /// Money in bonds.
+        /// Money in bonds. Like all sums, it excludes the tenth that slashed stake has lost.
         pub bonded: Amount,
         /// Money in withdrawn bonds that are still locked.
         pub unbonding: Amount,

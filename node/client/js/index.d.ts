@@ -106,7 +106,31 @@ export interface Payee {
   amount: bigint;
 }
 
+/** The reason why money has moved. Later versions may add kinds. */
+export type MovementKind =
+  | "income"
+  | "reward"
+  | "payment"
+  | "internal"
+  | "fee"
+  | "bond"
+  | "bond-for-other"
+  | "bond-from-other"
+  | "withdrawal"
+  | "withdrawal-to-other"
+  | "withdrawal-from-other"
+  | "slashing"
+  | "slashing-reversed";
+
+/** Money that has gone to an address, or was slashed there. */
+export interface Movement {
+  kind: MovementKind;
+  address: string;
+  amount: bigint;
+}
+
 export interface HistoryEntry {
+  /** A slashing shares the txid of its block's coinbase, or of a transfer of slashed stake. */
   txid: string;
   /** `true` only if its receipt was checked. */
   final: boolean;
@@ -123,6 +147,10 @@ export interface HistoryEntry {
   /** The payees of an expense, or the own addresses that an income went to. */
   payees: Payee[];
   payers: string[];
+  /** The kind of its main movement. Bonded and unbonding money counts as its owner's, but cannot be spent yet. */
+  kind?: MovementKind;
+  /** The money that has moved, without change. */
+  movements?: Movement[];
 }
 
 export interface HistoryOptions extends Abortable {

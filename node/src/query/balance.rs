@@ -14,7 +14,7 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::UNBONDING_UNITS_MIN;
 use timecoin_protocol::ledger::ChainState;
-use timecoin_protocol::transaction::{Lock, Utxo};
+use timecoin_protocol::transaction::{Lock, Output, Utxo};
 
 /// Returns an owner's balance and rewards, and whether all outputs were counted. Counts at least
 /// the `outputs_max` largest.
@@ -112,7 +112,7 @@ fn sum_largest(
             counted = counted.plus(Total::of(utxo));
             let can_spend = Unspent::Committed(*utxo).is_spendable(reader, state);
             let mut utxo = *utxo;
-            utxo.output.amount = utxo.output.amount.checked_sub(state.burned_of(outpoint)).unwrap_or_default();
+            utxo.output.amount = worth(&utxo.output, state);
             count_committed(&mut sums, &utxo, pool.spends(outpoint), pool.spends_finally(outpoint), can_spend);
             if !can_spend && matches!(utxo.output.lock, Lock::Unbonding { .. }) {
                 sums.unbonding_until = sums.unbonding_until.max(utxo.height.checked_add(unbonding_blocks));
@@ -138,8 +138,21 @@ fn sum_largest(
             break true;
         }
     };
-    count_pool(&mut sums, pool);
+    count_pool(&mut sums, pool, state);
     Ok((sums, is_whole))
+}
+
+/// Returns the amount that an output's owner can get out of it. An offender's bond has no way out but the burn (L-12).
+fn worth(output: &Output, state: &ChainState) -> Amount {
+    let units = output.amount.units();
+    match output.lock {
+        Lock::Bond { validator, .. } | Lock::Unbonding { validator, .. }
+            if state.offenders.contains_key(&validator) =>
+        {
+            Amount(units.saturating_sub(units.div_ceil(state.rules.limits().burn_divisor)))
+        }
+        _ => output.amount,
+    }
 }
 
 /// Adds to a sum, which never exceeds the supply.
@@ -173,16 +186,16 @@ fn count_rest(sums: &mut Balance, all: Total, counted: Total) {
     }
 }
 
-fn count_pool(sums: &mut Balance, pool: &PoolView) {
+fn count_pool(sums: &mut Balance, pool: &PoolView, state: &ChainState) {
     for (outpoint, output, is_final) in pool.made() {
         match output.lock {
             Lock::Bond { .. } if pool.spends(outpoint) => continue,
             Lock::Bond { .. } => {
-                add(&mut sums.bonded, output.amount);
+                add(&mut sums.bonded, worth(output, state));
                 continue;
             }
             Lock::Unbonding { .. } => {
-                add(&mut sums.unbonding, output.amount);
+                add(&mut sums.unbonding, worth(output, state));
                 continue;
             }
             Lock::Address(_) => {}
@@ -199,7 +212,6 @@ fn count_pool(sums: &mut Balance, pool: &PoolView) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use timecoin_protocol::transaction::Output;
 
     fn utxo(units: u64, lock: Lock) -> Utxo {
         Utxo { output: Output { amount: Amount(units), lock }, height: 1, coinbase: false }

@@ -26,6 +26,7 @@ test("an id pays once, and its receipt and history say what was paid", async () 
   assert.equal((await net.cli("verify", receipt.text, "--genesis", client.genesis)).txid, paid.txid);
   const [spent, income] = await wallet.history();
   assert.deepEqual([spent.amount, spent.fee, spent.memo, spent.final], [-150_000_001n, paid.fee, "Tée <b>", true]);
+  assert.deepEqual([income.kind, spent.movements], ["income", [{ kind: "payment", address: to, amount: paid.amount }]]);
   assert.ok(income.amount === 100n * TIME && Math.abs(Date.now() - income.date) < 600_000);
   assert.equal((await wallet.history({ limit: 1 })).length, 1);
   const left = 100n * TIME - paid.amount - paid.fee;

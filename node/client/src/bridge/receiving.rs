@@ -7,7 +7,7 @@ use super::session::Session;
 use super::values::{Arguments, amount, date, incoming, object, payee, required, text, units};
 use crate::account::{self, Network};
 use crate::balance::ADDRESSES_MAX;
-use crate::history::{Entry, Extent, Sightings};
+use crate::history::{Entry, Extent, Movement, Sightings};
 use crate::host::Task;
 use crate::invoice::POLL_INTERVAL;
 use crate::order::digest;
@@ -67,7 +67,19 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
     ]))
 }
 
-pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+pub(super) async fn history(session: &Session, arguments: Arguments) -> Result<Value, Error> {
+    let (owners, extent) = wanted_history(session, arguments).await?;
+    Ok(session.chain.history(&owners, extent).await?.into_iter().map(entry).collect())
+}
+
+/// Returns a history without slashings. The pages cannot bond, so phones need not load that code.
+pub(super) async fn transactions(session: &Session, arguments: Arguments) -> Result<Value, Error> {
+    let (owners, extent) = wanted_history(session, arguments).await?;
+    let read = || session.chain.checked_list(&owners, extent);
+    Ok(session.chain.client().at_any_node(read).await?.entries.into_iter().map(entry).collect())
+}
+
+async fn wanted_history(session: &Session, mut arguments: Arguments) -> Result<(Vec<Owner>, Extent), Error> {
     let account = Account::named(session, &mut arguments)?;
     let count = arguments.count("limit")?.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
     arguments.finish()?;
@@ -75,8 +87,11 @@ pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Resu
         Account::Address(owner) => vec![owner],
         Account::Wallet(wallet) => wallet.owners().await?,
     };
-    let read = || session.chain.checked_list(&owners, Extent { count, ..Extent::ALL });
-    Ok(session.chain.client().at_any_node(read).await?.entries.into_iter().map(entry).collect())
+    Ok((owners, Extent { count, ..Extent::ALL }))
+}
+
+fn movement(Movement { kind, address, amount }: Movement) -> Value {
+    object([("kind", kind.name().into()), ("address", address.into()), ("amount", units(amount))])
 }
 
 fn entry(entry: Entry) -> Value {
@@ -92,6 +107,8 @@ fn entry(entry: Entry) -> Value {
         ("memo", booking.memo.into()),
         ("payees", booking.payees.into_iter().map(|paid| payee(paid.address, Amount(paid.amount))).collect()),
         ("payers", booking.payers.into()),
+        ("kind", booking.kind.name().into()),
+        ("movements", booking.movements.into_iter().map(movement).collect()),
     ])
 }
 

@@ -2,11 +2,11 @@
 
 use super::node_args::NodeArgs;
 use super::output::{Output, print, table};
-use super::period::{Books, NO_TIP, Period, why_no_balance};
+use super::period::{Books, NO_TIP, Period, beginning};
 use super::search::{Found, warn_of_lag};
 use super::source::WalletSource;
 use crate::exit::Exit;
-use crate::history::{Entry, Extent, Query, net, period_to_csv, to_csv};
+use crate::history::{Csv, Entry, Extent, Kind, Statement, net};
 use crate::wallet::format_time;
 use crate::{Chain, Error};
 use clap::Args;
@@ -36,6 +36,9 @@ pub struct HistoryArgs {
     /// Write decimal commas, and semicolons between columns.
     #[arg(long, requires = "csv")]
     decimal_comma: bool,
+    /// Add the columns kind, address and moved, and rows for the genesis and for money that stays in the wallet.
+    #[arg(long, requires = "csv")]
+    details: bool,
 }
 
 impl HistoryArgs {
@@ -43,17 +46,17 @@ impl HistoryArgs {
         self.period.check()?;
         let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
         if self.period.is_given() {
-            let books = chain.client().at_any_node(|| self.period.books(&chain, &owners)).await?;
-            self.print_books(books, output);
+            let books = chain.most_complete(|| self.period.books(&chain, &owners), |books| &books.source).await?;
+            self.print_books(&chain, books, output)?;
             return Ok(Exit::Ok);
         }
-        let mut entries = chain.client().at_any_node(|| self.read(&chain, &owners, output)).await?;
+        let mut entries = Box::pin(self.read(&chain, &owners, output)).await?;
         entries.retain(|entry| self.rewards || self.csv || !entry.coinbase);
         if !self.csv {
             output.result(&json!(entries), || table_of(&entries));
             return Ok(Exit::Ok);
         }
-        print(to_csv(&entries, self.decimal_comma).trim_end_matches('\n'));
+        self.print_csv(&entries, None);
         output.detail(&match entries.iter().filter(|entry| entry.is_final() && entry.booking.date.is_none()).count() {
             0 => "dates are in UTC".to_owned(),
             count => format!("dates are in UTC; {count} final payment(s) will get theirs with their block"),
@@ -61,46 +64,43 @@ impl HistoryArgs {
         Ok(Exit::Ok)
     }
 
-    /// Reads the entries from the present node, and warns of what they lack.
+    /// Reads the entries, and warns of what they lack.
     async fn read(&self, chain: &Chain, owners: &[Owner], output: Output) -> Result<Vec<Entry>, Error> {
-        if self.limit.is_none() && (self.csv || output.json) {
-            return self.read_all(chain, owners, output).await;
-        }
+        let is_export = self.limit.is_none() && (self.csv || output.json);
         let count = self.limit.map_or(TABLE_ROWS, usize::from);
-        let listing =
-            chain.checked_list(owners, Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL }).await?;
-        warn_of_lag(chain, &listing.view, output);
-        let first = listing.first_block();
-        let entries = listing.entries;
-        if entries.len() < count || entries.iter().any(|entry| entry.height.is_some_and(|at| at < first)) {
-            warn_of_missing_blocks(first, output);
-        }
-        Ok(entries)
-    }
-
-    async fn read_all(&self, chain: &Chain, owners: &[Owner], output: Output) -> Result<Vec<Entry>, Error> {
-        let statement = chain.statement(Query::new(owners, Extent::ALL)).await?;
+        let newest = Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL };
+        let mut statement = chain.best_history(owners, if is_export { Extent::ALL } else { newest }).await?;
         warn_of_lag(chain, &statement.listing.view, output);
-        let first = statement.listing.first_block();
-        let has_tip = statement.listing.tip.is_some();
-        warn_of_missing_blocks(first, output);
-        let mut counted =
-            statement.entries.iter().filter(|entry| entry.is_final() && entry.height.is_none_or(|at| at >= first));
-        if counted.any(|entry| entry.booking.balance.is_none()) {
-            if self.csv && !has_tip {
-                return Err(Error::Limit(why_no_balance(has_tip).to_owned()));
+        let is_whole = statement.missing_below.is_none();
+        if is_export && statement.listing.tip.is_none() {
+            if statement.lacks_figures && self.csv {
+                return Err(no_figures(&statement));
             }
-            output.warn(why_no_balance(has_tip));
-        } else if first > 1 && !has_tip {
-            output.warn(NO_TIP);
+            if !statement.lacks_figures && !is_whole {
+                output.warn(NO_TIP);
+            }
+        }
+        statement.lacks().iter().for_each(|lack| output.warn(lack));
+        if self.details && is_export && is_whole {
+            statement.entries.extend(chain.genesis_entry(owners));
         }
         Ok(statement.entries)
     }
 
-    fn print_books(&self, books: Books, output: Output) {
-        let Books { since, until, is_partial, has_tip, opening, closing, entries } = books;
-        if !has_tip {
+    fn print_csv(&self, entries: &[Entry], period: Option<[(&str, u64); 2]>) {
+        let csv = Csv { decimal_comma: self.decimal_comma, has_details: self.details };
+        print(csv.text(entries, period).trim_end_matches('\n'));
+    }
+
+    fn print_books(&self, chain: &Chain, books: Books, output: Output) -> Result<(), Error> {
+        let Books { since, until, is_partial, is_early, source, balances, entries } = books;
+        let (opening, closing) = balances.ok_or_else(|| no_figures(&source))?;
+        if source.listing.tip.is_none() {
             output.warn(NO_TIP);
+        }
+        source.lacks().iter().for_each(|lack| output.warn(lack));
+        if is_early {
+            output.warn(&format!("the opening balance is that of the genesis: {}", beginning(chain)));
         }
         if is_partial {
             output.warn(&format!(
@@ -108,11 +108,9 @@ impl HistoryArgs {
             ));
         }
         if self.csv {
-            print(
-                period_to_csv(&entries, (&since, opening), (&until, closing), self.decimal_comma)
-                    .trim_end_matches('\n'),
-            );
-            return output.detail(&format!("from {since} up to, but not including, {until}"));
+            self.print_csv(&entries, Some([(&since, opening), (&until, closing)]));
+            output.detail(&format!("from {since} up to, but not including, {until}"));
+            return Ok(());
         }
         let value = json!({
             "since": since, "until": until, "opening_balance": opening, "closing_balance": closing, "transactions": entries,
@@ -122,12 +120,25 @@ impl HistoryArgs {
             let table = table_of(&entries);
             format!("closing balance: {closing} TIME at {until}\n{table}\nopening balance: {opening} TIME at {since}")
         });
+        Ok(())
     }
 }
 
-fn warn_of_missing_blocks(first: u64, output: Output) {
-    if first > 1 {
-        output.warn(&format!("this node lacks blocks below {first}; ask an archive node for all older payments"));
+fn no_figures(statement: &Statement) -> Error {
+    Error::Limit(statement.why_no_figures().to_owned())
+}
+
+/// Returns the kind of an entry unless it is a plain payment, with the money moved if the amount does not show that.
+fn remark(entry: &Entry) -> String {
+    let kind = entry.booking.kind;
+    match kind {
+        Kind::Income | Kind::Payment => String::new(),
+        Kind::Bond | Kind::Withdrawal | Kind::Internal => {
+            let moved = entry.booking.movements.iter().filter(|movement| movement.kind == kind);
+            let sum = Amount::checked_sum(moved.map(|movement| Amount(movement.amount))).unwrap_or_default();
+            format!("{}: {} TIME", kind.name(), format_time(sum))
+        }
+        _ => kind.name().replace('-', " "),
     }
 }
 
@@ -135,8 +146,7 @@ fn table_of(entries: &[Entry]) -> String {
     let rows = entries.iter().map(|entry| {
         let place = entry.height.map_or_else(String::new, |height| format!(" in block {height}"));
         let date = entry.booking.date.clone().unwrap_or_default();
-        let remark = if entry.is_bonding() { "bond or withdrawal" } else { "" };
-        vec![format!("{}{place}", entry.status), net(entry), entry.txid.to_string(), date, remark.to_owned()]
+        vec![format!("{}{place}", entry.status), net(entry), entry.txid.to_string(), date, remark(entry)]
     });
     table(&["STATUS", "AMOUNT", "TRANSACTION", "DATE (UTC)", ""], rows)
 }

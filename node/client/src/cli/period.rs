@@ -3,7 +3,7 @@
 //! A period includes its start and excludes its end, and a payment has the date of its block. Block times rise (B-5),
 //! so once a block has passed the end, the period can never change.
 
-use crate::history::{Entry, Extent, Query, date};
+use crate::history::{Entry, Extent, Query, Statement, date};
 use crate::host::Stopwatch;
 use crate::rpc::LAG_WAIT;
 use crate::text::clean_text;
@@ -37,10 +37,12 @@ pub(super) struct Books {
     pub(super) until: String,
     /// Whether the books end before the period does, since that is not over.
     pub(super) is_partial: bool,
-    /// Whether the node has named the tip of its list.
-    pub(super) has_tip: bool,
-    pub(super) opening: u64,
-    pub(super) closing: u64,
+    /// Whether the period begins before the network does.
+    pub(super) is_early: bool,
+    /// The statement that the books were taken from, without their entries.
+    pub(super) source: Statement,
+    /// The opening and the closing balance, if both are known.
+    pub(super) balances: Option<(u64, u64)>,
     /// The payments, newest first.
     pub(super) entries: Vec<Entry>,
 }
@@ -98,39 +100,41 @@ impl Period {
         if since_ms > now_ms {
             return Err(Error::input(format!("--since lies in the future; it is now {}", date(now_ms))));
         }
+        let genesis_ms = chain.genesis().time_ms;
+        if self.until.is_some_and(|until_ms| until_ms <= genesis_ms) {
+            return Err(Error::input(format!("the period is too early: {}", beginning(chain))));
+        }
         let past_end_ms = self.until.filter(|until_ms| *until_ms <= now_ms);
         let (tip_min, tip_ms) = await_block(chain, past_end_ms.unwrap_or(since_ms)).await?;
         let until_ms = self.until.unwrap_or(u64::MAX).min(tip_ms / 1_000 * 1_000);
         let query = Query { tip_min, ..Query::new(owners, Extent { since_ms, ..Extent::ALL }) };
-        let statement = chain.statement(query).await?;
+        let mut statement = Box::pin(chain.statement_until(query, until_ms)).await?;
         chain.ensure_complete(&statement.listing, 0, since_ms.saturating_sub(1)).await?;
-        let has_tip = statement.listing.tip.is_some();
-        let mut entries = statement.entries;
-        entries.retain(|entry| entry.booking.date.is_some() && entry.time_ms < Some(until_ms));
+        let mut entries = std::mem::take(&mut statement.entries);
+        entries.retain(|entry| entry.booking.date.is_some());
         let earlier = entries.split_off(entries.partition_point(|entry| entry.time_ms >= Some(since_ms)));
         let opening = earlier.first().map_or(statement.opening, |entry| entry.booking.balance);
         let closing = entries.first().map_or(opening, |entry| entry.booking.balance);
-        let (opening, closing) =
-            opening.zip(closing).ok_or_else(|| Error::Limit(why_no_balance(has_tip).to_owned()))?;
-        let since = date(self.since.unwrap_or(chain.genesis().time_ms.min(until_ms)));
+        let since = date(self.since.unwrap_or(genesis_ms.min(until_ms)));
         let is_partial = self.until != Some(until_ms);
-        Ok(Books { since, until: date(until_ms), is_partial, has_tip, opening, closing, entries })
+        // Dates are whole seconds, so the one that the warning names must not cause it again.
+        let is_early = self.since.is_some_and(|since_ms| since_ms / 1_000 < genesis_ms / 1_000);
+        let balances = opening.zip(closing);
+        Ok(Books { since, until: date(until_ms), is_partial, is_early, source: statement, balances, entries })
     }
+}
+
+/// Returns the reason why a network knows nothing of earlier times.
+pub(super) fn beginning(chain: &Chain) -> String {
+    let start = date(chain.genesis().time_ms);
+    format!(
+        "this network began at {start}. If that was a relaunch, only the old chain has earlier payments and balances"
+    )
 }
 
 /// The warning about an export from a node that names no tip.
 pub(super) const NO_TIP: &str = "this node is of version 0.4.0 or older, and names no height with its lists. If a gateway \
     spreads the calls over several nodes, the balances may be wrong; upgrade them, or ask one directly";
-
-/// Returns the cause of missing balances, with its remedy.
-pub(super) const fn why_no_balance(has_tip: bool) -> &'static str {
-    if has_tip {
-        "some amounts and balances are unknown, since this node lacks the old coins that a payment has spent; ask an archive node"
-    } else {
-        "the balances are unknown: a node up to 0.4.0 that lacks old blocks cannot give them while payments arrive. \
-         Upgrade it, or ask an archive node"
-    }
-}
 
 /// Waits for a block that is dated `time_ms` or later. Returns its height and its time.
 async fn await_block(chain: &Chain, time_ms: u64) -> Result<(u64, u64), Error> {

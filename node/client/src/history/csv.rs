@@ -1,6 +1,6 @@
 //! The export of a history for spreadsheets.
 
-use super::{Booking, Entry, Payee};
+use super::{Booking, Entry, Movement};
 use crate::text::printable;
 use crate::wallet::format_time;
 use timecoin_protocol::amount::Amount;
@@ -11,72 +11,91 @@ use timecoin_protocol::amount::Amount;
 /// payment that is in no block yet has none.
 #[must_use]
 pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
-    let (separator, point) = punctuation(decimal_comma);
-    let number = |units: Option<i128>| {
-        let size = format_time(Amount(units?.unsigned_abs().try_into().ok()?)).replace('.', point);
-        Some(if units? < 0 { format!("-{size}") } else { size })
-    };
-    // Without a byte-order mark, Excel does not read UTF-8.
-    let mut text = "\u{feff}date,amount,fee,payee,payer,memo,balance,txid\r\n".replace(',', separator);
-    for entry in entries.iter().rev().filter(|entry| entry.is_final()) {
-        let Booking { date, amount, fee, payees, payers, memo, balance } = &entry.booking;
-        let (amount, mut fee) = (amount.map(i128::from), i128::from(*fee));
-        let share = |payee: &Payee| amount.map(|amount| amount.signum() * i128::from(payee.amount));
-        let mut rows: Vec<_> = payees.iter().map(|payee| (share(payee), payee.address.clone())).collect();
-        // A payment made together with others cannot be divided among its payees.
-        if rows.is_empty() || payees.iter().map(share).sum::<Option<i128>>() != amount {
-            rows = vec![(amount, rows.into_iter().map(|(_, address)| address).collect::<Vec<_>>().join(" "))];
-        }
-        let mut balance = balance.zip(amount).map(|(balance, amount)| i128::from(balance) - amount);
-        for (amount, payee) in rows {
+    Csv { decimal_comma, has_details: false }.text(entries, None)
+}
+
+/// The form of an export.
+#[derive(Clone, Copy)]
+pub(crate) struct Csv {
+    pub(crate) decimal_comma: bool,
+    /// Whether each movement has a row, which ends with its kind, its address and the amount moved.
+    pub(crate) has_details: bool,
+}
+
+/// The cells of a row: those of every export, and the details.
+type Row = ([String; 8], [String; 3]);
+
+impl Csv {
+    /// Returns the file. The rows of a `period` stand between its opening and its closing balance, each of which comes
+    /// with its date, and a further column names the time zone.
+    pub(crate) fn text(self, entries: &[Entry], period: Option<[(&str, u64); 2]>) -> String {
+        let line = |(cells, details): Row, zone: &str| {
+            let mut cells = cells.to_vec();
+            cells.extend(period.map(|_| zone.to_owned()));
+            cells.extend(details.into_iter().filter(|_| self.has_details));
+            cells.join(if self.decimal_comma { ";" } else { "," }) + "\r\n"
+        };
+        let balance = |name, (date, units): (&str, u64)| -> Row {
+            let cells = [&date_cell(date), "0", "0", "", "", name, &self.number(Some(units.into())), ""];
+            (cells.map(str::to_owned), Default::default())
+        };
+        let opening = period.map(|[opening, _]| balance("opening balance", opening));
+        let closing = period.map(|[_, closing]| balance("closing balance", closing));
+        let rows = entries.iter().rev().filter(|entry| entry.is_final()).flat_map(|entry| self.rows(entry));
+        // Without a byte-order mark, Excel does not read UTF-8.
+        let names = ["\u{feff}date", "amount", "fee", "payee", "payer", "memo", "balance", "txid"];
+        let mut text = line((names.map(str::to_owned), ["kind", "address", "moved"].map(str::to_owned)), "timezone");
+        text.extend(opening.into_iter().chain(rows).chain(closing).map(|row| line(row, "UTC")));
+        text
+    }
+
+    fn rows(self, entry: &Entry) -> Vec<Row> {
+        let Booking { date, amount, fee, payers, memo, balance, .. } = &entry.booking;
+        let mut fee = i128::from(*fee);
+        let mut balance = balance.zip(*amount).map(|(balance, amount)| i128::from(balance) - i128::from(amount));
+        let mut rows = Vec::new();
+        for (amount, payee, details) in self.shares(&entry.booking) {
             balance = balance.zip(amount).map(|(balance, amount)| balance + amount);
             let [amount, fee, balance] =
-                [amount, Some(std::mem::take(&mut fee)), balance].map(|units| number(units).unwrap_or_default());
+                [amount, Some(std::mem::take(&mut fee)), balance].map(|units| self.number(units));
             let date = date_cell(date.as_deref().unwrap_or_default());
-            text += &[
-                date,
-                amount,
-                fee,
-                payee,
-                payers.join(" "),
-                text_cell(memo, decimal_comma),
-                balance,
-                entry.txid.to_string(),
-            ]
-            .join(separator);
-            text += "\r\n";
+            let memo = text_cell(memo, self.decimal_comma);
+            rows.push(([date, amount, fee, payee, payers.join(" "), memo, balance, entry.txid.to_string()], details));
         }
+        rows
     }
-    text
-}
 
-/// Returns the CSV of a period. Its rows stand between the `opening` and the `closing` balance, each of which comes with
-/// its date. A last column names the time zone.
-#[cfg(not(target_family = "wasm"))]
-pub(crate) fn period_to_csv(
-    entries: &[Entry],
-    opening: (&str, u64),
-    closing: (&str, u64),
-    decimal_comma: bool,
-) -> String {
-    let (separator, point) = punctuation(decimal_comma);
-    let row = |name, (date, units)| {
-        let balance = format_time(Amount(units)).replace('.', point);
-        [&date_cell(date), "0", "0", "", "", name, &balance, ""].join(separator)
-    };
-    let [opening, closing] = [row("opening balance", opening), row("closing balance", closing)];
-    let plain = to_csv(entries, decimal_comma);
-    let mut lines = plain.lines();
-    let mut text = format!("{}{separator}timezone\r\n", lines.next().unwrap_or_default());
-    for line in [opening.as_str()].into_iter().chain(lines).chain([closing.as_str()]) {
-        text.extend([line, separator, "UTC\r\n"]);
+    /// Divides an amount among rows. Returns the share, the payee and the details of each.
+    fn shares(self, booking: &Booking) -> Vec<(Option<i128>, String, [String; 3])> {
+        let Booking { payees, movements, kind, .. } = booking;
+        let amount = booking.amount.map(i128::from);
+        let mut shares = Vec::new();
+        if self.has_details {
+            for movement @ Movement { kind, address, amount } in movements {
+                let payee = if movement.effect() == 0 || payees.is_empty() { String::new() } else { address.clone() };
+                let details = [kind.name().to_owned(), address.clone(), self.number(Some((*amount).into()))];
+                shares.push((Some(movement.effect()), payee, details));
+            }
+        } else {
+            for payee in payees {
+                let share = amount.map(|amount| amount.signum() * i128::from(payee.amount));
+                shares.push((share, payee.address.clone(), Default::default()));
+            }
+        }
+        // A payment made together with others cannot be divided among its payees.
+        if shares.is_empty() || shares.iter().map(|(share, ..)| *share).sum::<Option<i128>>() != amount {
+            let payees: Vec<&str> = payees.iter().map(|payee| payee.address.as_str()).collect();
+            return vec![(amount, payees.join(" "), [kind.name().to_owned(), String::new(), String::new()])];
+        }
+        shares
     }
-    text
-}
 
-/// Returns the separator of columns, and the decimal mark.
-const fn punctuation(decimal_comma: bool) -> (&'static str, &'static str) {
-    if decimal_comma { (";", ",") } else { (",", ".") }
+    /// Returns the cell of an amount. It is empty if that is unknown.
+    fn number(self, units: Option<i128>) -> String {
+        let Some(size) = units.and_then(|units| units.unsigned_abs().try_into().ok()) else { return String::new() };
+        let size = format_time(Amount(size)).replace('.', if self.decimal_comma { "," } else { "." });
+        if units < Some(0) { format!("-{size}") } else { size }
+    }
 }
 
 /// Turns a date in RFC 3339 into one that spreadsheets recognize.

@@ -1,31 +1,42 @@
 //! The payments of a set of addresses, for people and for accounts.
 //!
 //! The node supplies the list of txids. Amounts, payees and finality come from checked receipts.
+//!
+//! A history is made in four steps: `listing` asks for the list, `kinds` reads each proven transaction, `slashing` adds
+//! the losses that no transaction shows, and `statement` adds the balances. An entry's amount less its fee is the change
+//! of the balance, which includes stake.
 
 mod csv;
 mod cutoff;
+mod entry;
+mod kinds;
 mod listing;
 mod sightings;
+mod slashing;
 mod statement;
 
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use csv::period_to_csv;
+pub(crate) use csv::Csv;
 pub use csv::to_csv;
 pub(crate) use cutoff::{CLOCK_SLACK_MS, Cutoff, Cutoffs};
+pub use entry::{Booking, Entry, Payee};
+pub(crate) use kinds::classify;
+pub use kinds::{Kind, Movement};
 pub(crate) use listing::{Listing, Query};
 pub(crate) use sightings::{Sighting, Sightings};
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use statement::Statement;
 
 use crate::chain::Final;
 use crate::rpc::{Backoff, Presence};
 use crate::{Chain, Error};
-use serde::{Deserialize, Serialize};
+use entry::main_kind;
 use std::time::{Duration, UNIX_EPOCH};
-use timecoin_api::HistoryEntry;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
-use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
+use timecoin_protocol::transaction::{Lock, OutPoint, Output, TransactionBody};
 
 /// Number of receipts that are fetched at once.
 pub(crate) const PROOFS_AT_ONCE: usize = 99;
@@ -46,102 +57,6 @@ pub struct Extent {
 impl Extent {
     /// The whole history.
     pub const ALL: Self = Self { count: usize::MAX, since_ms: 0, rewards: true };
-}
-
-/// A transaction as it concerns a set of addresses. Amounts are in units.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Entry {
-    /// Id of the transaction.
-    pub txid: Txid,
-    /// `final` or `committed` if that is proven; else `pending`, `contested` or `prepared`.
-    pub status: String,
-    /// Height of its block.
-    pub height: Option<u64>,
-    /// Position in its block, according to the node.
-    pub position: Option<u32>,
-    /// Time of its block, in milliseconds since 1970 UTC.
-    pub time_ms: Option<u64>,
-    /// Time of its arrival at the node, if it is in no block.
-    pub admitted_ms: Option<u64>,
-    /// Sum paid to the addresses, with change and without bonds.
-    pub received: u64,
-    /// Amount spent, or `None` if the node lacks one of the spent outputs.
-    pub spent: Option<u64>,
-    /// `true` for rewards.
-    #[serde(default)]
-    pub coinbase: bool,
-    /// The figures for accounts.
-    #[serde(flatten, skip_deserializing)]
-    pub booking: Booking,
-    /// The memo according to the node, until the entry is checked. Nodes up to 0.2.0 list none.
-    #[serde(skip)]
-    pub(crate) listed_memo: Option<Vec<u8>>,
-}
-
-/// The figures of a transaction for accounts. Bonded money counts as its owner's.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Booking {
-    /// Date and time of its block in RFC 3339, UTC. It never changes, and is `None` until the history has that block.
-    pub date: Option<String>,
-    /// Income, or an expense if negative, without the fee.
-    pub amount: Option<i64>,
-    /// The fee, if these addresses alone paid it.
-    pub fee: u64,
-    /// The payees of an expense, or the own addresses that an income went to.
-    pub payees: Vec<Payee>,
-    /// The addresses whose money was spent.
-    pub payers: Vec<String>,
-    /// The memo: as text if it is UTF-8, else in hexadecimal after `0x`.
-    pub memo: String,
-    /// Balance after the transaction, if it is final and the whole history was read.
-    pub balance: Option<u64>,
-}
-
-/// An address and the units that it was paid.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Payee {
-    /// The address.
-    pub address: String,
-    /// The amount.
-    pub amount: u64,
-}
-
-impl Entry {
-    fn of(entry: HistoryEntry) -> Self {
-        Self {
-            txid: entry.txid,
-            status: entry.status.status.as_str().to_owned(),
-            height: entry.status.height.map(|height| height.0),
-            position: entry.position,
-            time_ms: entry.time_ms,
-            admitted_ms: entry.admitted_ms,
-            received: entry.received.units(),
-            spent: entry.spent.map(Amount::units),
-            coinbase: entry.coinbase.unwrap_or_default(),
-            booking: Booking::default(),
-            listed_memo: entry.memo.and_then(|memo| hex::decode(memo).ok()),
-        }
-    }
-
-    /// Returns whether the transaction is final.
-    #[must_use]
-    pub fn is_final(&self) -> bool {
-        matches!(self.status.as_str(), "final" | "committed")
-    }
-
-    /// Returns whether money moves into a bond or within bonds, and so remains its owner's.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn is_bonding(&self) -> bool {
-        let outside = self.spent.map(|spent| i128::from(self.received) - i128::from(spent));
-        self.net().zip(outside).is_some_and(|(all, outside)| all != outside)
-    }
-
-    /// Returns the change of the balance, with the fee.
-    fn net(&self) -> Option<i128> {
-        Some(i128::from(self.booking.amount?) - i128::from(self.booking.fee))
-    }
 }
 
 /// Returns the owners whose money a transaction spends. The validator of a new bond only co-signs.
@@ -175,30 +90,44 @@ pub(crate) fn date(time_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(DATE_MS_MAX))).to_string()
 }
 
-/// Returns the change of the balance outside of bonds, with its sign.
+/// Returns the change of the balance, with its sign.
 #[cfg(not(target_family = "wasm"))]
 pub(crate) fn net(entry: &Entry) -> String {
-    let Some(spent) = entry.spent else { return "unknown".to_owned() };
-    let (sign, units) = match entry.received.checked_sub(spent) {
-        Some(gain) => ("+", gain),
-        None => ("-", spent.saturating_sub(entry.received)),
-    };
+    let Some(net) = entry.net() else { return "unknown".to_owned() };
+    let sign = if net < 0 { "-" } else { "+" };
+    let units = net.unsigned_abs().try_into().unwrap_or(u64::MAX);
     format!("{sign}{}", crate::wallet::format_time(Amount(units)))
 }
 
 impl Chain {
-    /// Returns the transactions of these addresses together, newest first.
+    /// Returns the transactions of these addresses together, and the slashings of their stake, newest first.
+    ///
+    /// If a node lacks a part of the history, the others are asked. If all do, the most complete history is returned, and
+    /// the host gets a notice. [`first_block`](Self::first_block) then says where it begins.
     ///
     /// # Errors
     /// The node does not answer, or calls a transaction final without proof.
     pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
-        if extent == Extent::ALL {
-            return Ok(self.statement(Query::new(owners, extent)).await?.entries);
-        }
-        Ok(self.checked_list(owners, extent).await?.entries)
+        let statement = Box::pin(self.best_history(owners, extent)).await?;
+        statement.lacks().iter().for_each(|lack| self.host().notify(lack));
+        Ok(statement.entries)
     }
 
-    /// Returns a list whose entries are checked, without balances.
+    /// Returns the money of the addresses in the genesis as an entry, if they had any.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn genesis_entry(&self, owners: &[Owner]) -> Option<Entry> {
+        let own = || self.genesis().outputs.iter().filter(|output| owners.contains(output.lock.owner()));
+        let mut entry = Entry::of_block(Txid(self.network().genesis_hash.0), 0, self.genesis().time_ms);
+        entry.book(own().map(|output| self.movement(Kind::Genesis, output)).collect());
+        entry.booking.balance = Some(sum(own()));
+        (!entry.booking.movements.is_empty()).then_some(entry)
+    }
+
+    fn movement(&self, kind: Kind, output: &Output) -> Movement {
+        Movement { kind, address: self.address(output.lock.owner()), amount: output.amount.units() }
+    }
+
+    /// Returns a list whose entries are checked, without slashings and balances.
     pub(crate) async fn checked_list(&self, owners: &[Owner], extent: Extent) -> Result<Listing, Error> {
         let mut listing = self.list(Query::new(owners, extent)).await?;
         listing.entries = self.checked(listing.entries, owners, None).await?;
@@ -288,19 +217,23 @@ impl Chain {
         entry.spent = self.spent(body, owners).await;
         let is_sole_payer = !entry.coinbase && entry.spent == body.input_sum().map(Amount::units);
         let fee = body.fee().filter(|_| is_sole_payer).unwrap_or_default().units();
-        let (own, foreign): (Vec<&Output>, _) =
-            body.outputs.iter().partition(|output| owners.contains(output.lock.owner()));
-        let gross = i128::from(sum(own.iter().copied())) + i128::from(fee);
-        let payee =
-            |output: &Output| Payee { address: self.address(output.lock.owner()), amount: output.amount.units() };
+        let is_own = |owner: &Owner| owners.contains(owner);
+        let gross = i128::from(sum(body.outputs.iter().filter(|output| is_own(output.lock.owner())))) + i128::from(fee);
+        let amount = entry.spent.and_then(|spent| (gross - i128::from(spent)).try_into().ok());
+        let moved =
+            classify(body, &is_own, entry.spent != Some(0)).into_iter().filter(|(kind, _)| *kind != Kind::Change);
+        let movements: Vec<Movement> = moved.map(|(kind, output)| self.movement(kind, &output)).collect();
+        let payee = |movement: &Movement| Payee { address: movement.address.clone(), amount: movement.amount };
         entry.booking = Booking {
             date: entry.time_ms.map(date),
-            amount: entry.spent.and_then(|spent| (gross - i128::from(spent)).try_into().ok()),
+            amount,
             fee,
-            payees: if entry.spent == Some(0) { own } else { foreign }.into_iter().map(payee).collect(),
+            payees: movements.iter().filter(|movement| movement.effect() != 0).map(payee).collect(),
             payers: payers(body).iter().map(|payer| self.address(payer)).collect(),
             memo: if entry.coinbase { "validator reward".to_owned() } else { memo_text(&body.memo) },
             balance: None,
+            kind: main_kind(&movements, amount),
+            movements,
         };
     }
 
@@ -313,13 +246,19 @@ impl Chain {
         }
         let mut spent = Vec::new();
         for input in &body.inputs {
-            let initial = self.genesis().utxos().find(|(outpoint, _)| *outpoint == input.outpoint);
-            spent.push(match initial {
-                Some((_, utxo)) => utxo.output,
-                None => *self.body(input.outpoint.txid).await.ok()?.outputs.get(input.outpoint.index as usize)?,
-            });
+            spent.push(self.output(input.outpoint).await.ok()?);
         }
         Some(sum(spent.iter().filter(|output| owners.contains(output.lock.owner()))))
+    }
+
+    /// Returns an output, which may be spent.
+    async fn output(&self, at: OutPoint) -> Result<Output, Error> {
+        let index = at.index as usize;
+        let output = match at.txid.0 == self.network().genesis_hash.0 {
+            true => self.genesis().outputs.get(index).copied(),
+            false => self.body(at.txid).await?.outputs.get(index).copied(),
+        };
+        output.ok_or_else(|| self.unproven("it lists a payment whose input does not exist"))
     }
 }
 
@@ -344,6 +283,12 @@ mod tests {
             booking: Booking::default(),
             listed_memo: None,
         }
+    }
+
+    fn net(entry: &Entry) -> String {
+        let mut entry = entry.clone();
+        entry.book_as_listed();
+        super::net(&entry)
     }
 
     #[test]

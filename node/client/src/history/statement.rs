@@ -2,9 +2,13 @@
 //!
 //! One known balance fixes all others. It is the money in the genesis if the history is whole, and otherwise the total
 //! that came with the list. A balance from a second call would be of another moment, or of another node.
+//!
+//! A statement is whole, or says what it lacks. Before one with a lack is accepted, all other nodes are asked.
 
-use super::{Entry, Extent, Listing, Query, sum};
+use super::slashing::Provision;
+use super::{Entry, Extent, Listing, Query, date, sum};
 use crate::{Chain, Error};
+use timecoin_protocol::address::Owner;
 
 /// Number of tries to list the payments at a node up to 0.4.0 while the balance stands still.
 const QUIET_TRIES: usize = 3;
@@ -18,6 +22,38 @@ pub(crate) struct Statement {
     pub(crate) opening: Option<u64>,
     /// The list that it was made from, without its entries.
     pub(crate) listing: Listing,
+    /// The node's first block, if older ones may have entries that were asked for.
+    pub(crate) missing_below: Option<u64>,
+    /// Whether an amount, or a balance that was asked for, is unknown.
+    pub(crate) lacks_figures: bool,
+    /// Whether the addresses may have had stake, and the node has not said what was slashed.
+    pub(crate) lacks_slashings: bool,
+}
+
+impl Statement {
+    /// Returns a warning for each thing that is missing, with its remedy.
+    pub(crate) fn lacks(&self) -> Vec<String> {
+        let blocks =
+            |first| format!("this node lacks blocks below {first}; ask an archive node for all older payments");
+        let slashings = "this node does not list slashed stake. If these addresses had any, the loss is missing or shown \
+            as a fee; ask a current node of a version after 0.5.0";
+        let lacks = [
+            self.missing_below.map(blocks),
+            self.lacks_figures.then(|| self.why_no_figures().to_owned()),
+            self.lacks_slashings.then(|| slashings.to_owned()),
+        ];
+        lacks.into_iter().flatten().collect()
+    }
+
+    /// Returns the cause of unknown amounts or balances, with its remedy.
+    pub(crate) fn why_no_figures(&self) -> &'static str {
+        if self.listing.tip.is_some() || self.entries.iter().any(|entry| entry.booking.amount.is_none()) {
+            "some amounts and balances are unknown, since this node lacks the old coins that a payment has spent; ask an archive node"
+        } else {
+            "the balances are unknown: a node up to 0.4.0 that lacks old blocks cannot give them while payments arrive. \
+             Upgrade it, or ask an archive node"
+        }
+    }
 }
 
 /// The place of a known balance in a history.
@@ -36,11 +72,111 @@ impl Listing {
 }
 
 impl Chain {
+    /// Returns the most complete history that a node has. It has balances if all of it is asked for.
+    pub(crate) async fn best_history(&self, owners: &[Owner], extent: Extent) -> Result<Statement, Error> {
+        let query = Query::new(owners, extent);
+        let read = || async {
+            if extent == Extent::ALL { self.statement(query).await } else { Box::pin(self.excerpt(query)).await }
+        };
+        self.most_complete(read, |statement| statement).await
+    }
+
+    /// Reads from one node after the other until a statement lacks nothing, and stays at the node of the best one.
+    pub(crate) async fn most_complete<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        read: impl Fn() -> F,
+        statement: fn(&T) -> &Statement,
+    ) -> Result<T, Error> {
+        let client = self.client();
+        let defects = |result: &T| {
+            let Statement { listing, missing_below, lacks_figures, lacks_slashings, .. } = statement(result);
+            (self.ensure_recent(&listing.view).is_err(), *missing_below, *lacks_figures, *lacks_slashings)
+        };
+        let turn_to = |node| {
+            while client.node() != node {
+                client.leave(client.turn());
+            }
+        };
+        let mut best = client.at_any_node(&read).await?;
+        let first = client.node();
+        let mut source = first;
+        for node in (first + 1..client.node_count()).chain(0..first) {
+            if defects(&best) == (false, None, false, false) {
+                break;
+            }
+            turn_to(node);
+            if let Some(better) = read().await.ok().filter(|next| defects(next) < defects(&best)) {
+                best = better;
+                source = client.node();
+            }
+        }
+        turn_to(source);
+        Ok(best)
+    }
+
+    /// Returns the newest entries, without balances.
+    async fn excerpt(&self, query: Query<'_>) -> Result<Statement, Error> {
+        let mut listing = self.list(Query { wants_total: true, ..query }).await?;
+        let mut entries = self.checked(std::mem::take(&mut listing.entries), query.owners, None).await?;
+        let money = listing.tip.and_then(|tip| tip.total);
+        let provision = Box::pin(self.book_slashings(&mut entries, &listing, query, u64::MAX, money)).await?;
+        Ok(Statement {
+            missing_below: self.missing_below(&listing, &entries, query.extent).await,
+            lacks_figures: entries.iter().any(|entry| entry.is_final() && entry.booking.amount.is_none()),
+            lacks_slashings: provision == Provision::Unlisted,
+            entries,
+            opening: None,
+            listing,
+        })
+    }
+
+    async fn missing_below(&self, listing: &Listing, entries: &[Entry], extent: Extent) -> Option<u64> {
+        let first = listing.first_block();
+        let is_full =
+            entries.len() >= extent.count && entries.iter().all(|entry| entry.height.is_none_or(|at| at >= first));
+        let is_whole =
+            first <= 1 || is_full || self.ensure_complete(listing, 0, extent.since_ms.saturating_sub(1)).await.is_ok();
+        (!is_whole).then_some(first)
+    }
+
     /// Returns all transactions since the query's date, and with nodes up to 0.4.0 possibly older ones.
     pub(crate) async fn statement(&self, query: Query<'_>) -> Result<Statement, Error> {
+        Box::pin(self.statement_until(query, u64::MAX)).await
+    }
+
+    /// Returns the part of a [`statement`](Self::statement) that is in blocks before `until_ms`.
+    ///
+    /// Later transactions only lead back from the node's total. That is the node's word, so they need no proof either.
+    pub(crate) async fn statement_until(&self, query: Query<'_>, until_ms: u64) -> Result<Statement, Error> {
         let (mut listing, anchor, units) = Box::pin(self.list_with_balance(query)).await?;
         let last_block = listing.tip.map_or(u64::MAX, |tip| tip.height);
-        let mut entries = self.checked(std::mem::take(&mut listing.entries), query.owners, Some(last_block)).await?;
+        let is_wanted = |entry: &Entry| until_ms == u64::MAX || entry.time_ms.is_some_and(|time_ms| time_ms < until_ms);
+        let needs_proof = |entry: &Entry| match anchor {
+            Anchor::Genesis => is_wanted(entry),
+            Anchor::LastBlock => is_wanted(entry) || entry.height.is_some() && entry.spent.is_none(),
+            Anchor::LastPayment => true,
+        };
+        let mut entries = Vec::new();
+        let listed = std::mem::take(&mut listing.entries);
+        for run in listed.chunk_by(|one, other| needs_proof(one) == needs_proof(other)) {
+            if run.iter().any(needs_proof) {
+                entries.extend(self.checked(run.to_vec(), query.owners, Some(last_block)).await?);
+                continue;
+            }
+            for mut entry in run.iter().cloned() {
+                entry.book_as_listed();
+                entry.booking.date = entry.time_ms.filter(|_| entry.height <= Some(last_block)).map(date);
+                entries.push(entry);
+            }
+        }
+        let query = if matches!(anchor, Anchor::Genesis) { Query { extent: Extent::ALL, ..query } } else { query };
+        let provision = Box::pin(self.book_slashings(&mut entries, &listing, query, until_ms, units)).await?;
+        // The node's total counts slashed outputs in full.
+        let units = match (anchor, provision) {
+            (Anchor::LastBlock, Provision::Units(slashed)) => units.and_then(|units| units.checked_sub(slashed)),
+            (Anchor::LastBlock, Provision::Unknown) => None,
+            _ => units,
+        };
         // Older entries lie before a gap, so their balances are unknown.
         let is_counted =
             |entry: &&mut Entry| entry.is_final() && entry.height.is_none_or(|at| at >= listing.first_block());
@@ -60,7 +196,16 @@ impl Chain {
             entry.booking.balance = opening;
             opening = changed(opening, entry.net().map(|net| -net));
         }
-        Ok(Statement { entries, opening, listing })
+        entries.retain(is_wanted);
+        let lacks_balance = entries.iter_mut().filter(is_counted).any(|entry| entry.booking.balance.is_none());
+        Ok(Statement {
+            missing_below: self.missing_below(&listing, &entries, query.extent).await,
+            lacks_figures: lacks_balance || opening.is_none(),
+            lacks_slashings: provision == Provision::Unlisted,
+            entries,
+            opening,
+            listing,
+        })
     }
 
     /// Lists transactions, with a balance that fits the list if there is one.

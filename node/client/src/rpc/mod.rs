@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `failure`, `refusal` | errors, and the kinds of refusals that callers tell apart |
 //! | `client/` | the transport: failover, rate limits, batches, and repeats for nodes that lag |
-//! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators` | the calls |
+//! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators`, `slashed` | the calls |
 //!
 //! # Invariants
 //!
@@ -22,6 +22,7 @@ mod history;
 mod money;
 mod refusal;
 mod sending;
+mod slashed;
 mod transactions;
 mod validators;
 

@@ -10,11 +10,11 @@ use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, H
 use timecoin_protocol::finality::{CertificateVote, Phase, VoteBatch};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, GenesisHash, Hash, MerklePath, Txid, merkle_path, merkle_root};
-use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::receipt::{Link, Receipt, ReceiptNetwork, ReceiptProof};
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 use timecoin_protocol::trust::TrustedSet;
-use timecoin_protocol::validator::{Epoch, Height, Round};
+use timecoin_protocol::validator::{Epoch, Height, Round, ValidatorIndex};
 use timecoin_testkit::{bond, devnet, header, key};
 
 pub const TIME: u64 = UNITS_PER_TIME;
@@ -35,6 +35,13 @@ pub fn pay(to: Owner, units: u64) -> Output {
     Output { amount: Amount(units), lock: Lock::Address(to) }
 }
 
+pub const fn validator_of(output: Output) -> Option<PublicKey> {
+    match output.lock {
+        Lock::Bond { validator, .. } | Lock::Unbonding { validator, .. } => Some(validator),
+        Lock::Address(_) => None,
+    }
+}
+
 /// A final transaction.
 pub struct Final {
     pub transaction: Transaction,
@@ -46,7 +53,7 @@ pub struct Final {
 pub struct Coin {
     pub output: Output,
     /// Height of the block that made it.
-    made: u64,
+    pub made: u64,
     /// Position of its spender among the final transactions.
     spender: Option<usize>,
 }
@@ -60,10 +67,14 @@ pub struct Ledger {
     pub genesis: Genesis,
     pub hash: GenesisHash,
     validators: Hash,
+    /// Position of the validator that signs, in its set.
+    signer: ValidatorIndex,
     pub finals: Vec<Final>,
     /// The blocks by height, with the genesis first.
     pub blocks: Vec<Block>,
-    coins: BTreeMap<OutPoint, Coin>,
+    pub coins: BTreeMap<OutPoint, Coin>,
+    /// Validators that have signed twice, each with the height of the block that slashes it.
+    pub offenders: BTreeMap<PublicKey, u64>,
     /// Transactions on their way to the validators: date of arrival, and the node that holds each.
     pub travelling: Vec<(u64, Option<usize>, Transaction)>,
 }
@@ -71,16 +82,23 @@ pub struct Ledger {
 impl Ledger {
     /// Founds a network of `timed dev`, `age_ms` before the start of the run.
     pub fn new(age_ms: u64, outputs: impl IntoIterator<Item = Output>) -> Self {
-        let outputs = std::iter::once(bond(VALIDATOR.public(), 1_000 * TIME)).chain(outputs);
+        let outputs = Vec::from_iter(outputs);
+        // One validator must be a quorum.
+        let bonds = outputs.iter().filter(|output| validator_of(**output).is_some());
+        let weight = 1_000 * TIME + 3 * bonds.map(|bond| bond.amount.units()).sum::<u64>();
+        let outputs = std::iter::once(bond(VALIDATOR.public(), weight)).chain(outputs);
         let genesis = Genesis { time_ms: START_MS - age_ms, ..devnet(crate::networks::DEV_NAME, 20, outputs) };
         let coins =
             genesis.utxos().skip(1).map(|(at, utxo)| (at, Coin { output: utxo.output, made: 0, spender: None }));
+        let validators = TrustedSet::of_genesis(&genesis).validators;
         Self {
             hash: genesis.hash(),
-            validators: TrustedSet::of_genesis(&genesis).validators.hash(),
+            validators: validators.hash(),
+            signer: validators.index_of(&VALIDATOR.public()).unwrap(),
             finals: Vec::new(),
             blocks: vec![Block { time_ms: genesis.time_ms, link: None }],
             coins: coins.collect(),
+            offenders: BTreeMap::new(),
             travelling: Vec::new(),
             genesis,
         }
@@ -116,6 +134,29 @@ impl Ledger {
         owned.filter_map(move |(at, _)| Some(Input { outpoint: *at, amount: self.unspent(at, height)?.amount }))
     }
 
+    /// Returns an output, which may be spent.
+    pub fn output(&self, at: &OutPoint) -> Output {
+        self.coins[at].output
+    }
+
+    /// Returns the units of an output that are not slashed at a height.
+    pub fn worth(&self, output: Output, height: u64) -> u64 {
+        let is_slashed = validator_of(output).and_then(|key| self.offenders.get(&key)).is_some_and(|at| *at <= height);
+        if is_slashed { output.amount.units() * 9 / 10 } else { output.amount.units() }
+    }
+
+    /// Lets the next block slash a validator.
+    pub fn accuse(&mut self, validator: PublicKey) {
+        let next = self.tip() + 1;
+        self.offenders.entry(validator).or_insert(next);
+    }
+
+    /// Pays a reward. Unlike a real one, it is final before its block.
+    pub fn reward(&mut self, output: Output, now_ms: u64) {
+        let body = TransactionBody { outputs: vec![output], ..Self::coinbase(self.finals.len() as u64) };
+        self.finalize(crate::wallet::unsigned(body), now_ms);
+    }
+
     /// Makes a transaction final, unless it is invalid or a coin of it is spent.
     pub fn finalize(&mut self, transaction: Transaction, now_ms: u64) {
         let body = &transaction.body;
@@ -124,7 +165,7 @@ impl Ledger {
             self.unspent(&input.outpoint, IN_POOL)
                 .is_some_and(|output| output.amount == input.amount && is_signed(&output))
         };
-        if !body.inputs.iter().all(is_spendable) || body.fee().is_none() {
+        if !body.inputs.iter().all(is_spendable) || body.fee().is_none() && !body.signers.is_empty() {
             return;
         }
         body.outpoints().for_each(|at| self.coins.get_mut(at).unwrap().spender = Some(self.finals.len()));
@@ -212,7 +253,7 @@ impl Ledger {
                 &VALIDATOR,
                 &self.hash,
             );
-            let signatures = vec![CommitSignature { validator: 0, signature: vote.signature }];
+            let signatures = vec![CommitSignature { validator: self.signer, signature: vote.signature }];
             let commit = Commit { height: header.height, round, block, signatures };
             self.blocks[height as usize].link = Some(Link { header, commit, next_validators: None });
         }

@@ -5,7 +5,8 @@
 //! to a node of its own, with its own lag. The simulator checks that no order is
 //! paid twice, that success means that this order was paid, that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
-//! Each seed then runs [`copies`], in which the wallet has backups and copies.
+//! Each seed then runs [`copies`], in which the wallet has backups and copies, and [`stake`], in which it bonds and is
+//! slashed.
 //!
 //! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
 //! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no
@@ -22,6 +23,7 @@ mod node;
 mod payers;
 mod scenario;
 mod shop;
+mod stake;
 mod world;
 
 use crate::safeguard::{ALL, REMOVED, Safeguard};
@@ -79,6 +81,9 @@ fn seeds() {
             "one transaction for two orders",
             "stopped by a copy",
             "warned",
+            "slashing",
+            "slashing-reversed",
+            "withdrawal-from-other",
             "final and forgotten",
         ];
         assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");

@@ -1,16 +1,17 @@
 //! A model of a node's JSON-RPC, with its faults.
 
-use super::ledger::{Final, IN_POOL, Ledger};
+use super::ledger::{Final, IN_POOL, Ledger, validator_of};
 use super::world::{State, World};
 use crate::history::paid_to;
 use crate::host::Reply;
 use crate::rpc::from_hex;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use timecoin_protocol::address::{Owner, parse_any_address};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::{Input, Transaction};
+use timecoin_protocol::transaction::{Input, Output, Transaction, TransactionBody};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
@@ -181,6 +182,7 @@ impl<'a> Server<'a> {
             }
             "getbalance" => self.balance(&owners(&params[0])),
             "sumbalances" if !self.node.is_old => self.sum(&owners(&params[0])),
+            "getslashedstake" if !self.node.is_old => self.slashed_stake(),
             "listunspent" => self.unspent(&params[0]),
             "getaddresshistory" => self.history(params)?,
             "sendrawtransaction" => self.send(from_hex(params[0].as_str().unwrap()).unwrap())?,
@@ -246,6 +248,35 @@ impl<'a> Server<'a> {
         Ok(block)
     }
 
+    fn slashed_stake(&self) -> Value {
+        let ledger = &self.state.ledger;
+        let tip = self.height.min(ledger.tip());
+        let slashings = ledger.offenders.iter().filter(|(_, height)| **height <= tip).map(|(key, height)| {
+            let coins =
+                ledger.coins.iter().filter(|(at, _)| ledger.unspent(at, tip).and_then(validator_of) == Some(*key));
+            let outputs = coins.map(|(at, coin)| {
+                let Output { amount, lock } = coin.output;
+                json!({"txid": at.txid, "vout": at.index, "height": coin.made, "owner": lock.owner(), "amount": amount})
+            });
+            json!({"validator": key, "height": height, "outputs": Vec::from_iter(outputs)})
+        });
+        json!({"height": tip, "slashings": Vec::from_iter(slashings)})
+    }
+
+    /// Returns the units that a transaction takes from some owners. If others have signed too, that needs the inputs' blocks.
+    fn spent(&self, body: &TransactionBody, owners: &[Owner]) -> Option<u64> {
+        let own_part = |input: &Input| {
+            let coin = &self.state.ledger.coins[&input.outpoint];
+            let units = if owners.contains(coin.output.lock.owner()) { input.amount.units() } else { 0 };
+            (coin.made == 0 || coin.made >= self.node.first_block).then_some(units)
+        };
+        match body.signers.iter().filter(|key| owners.contains(&Owner::from(*key))).count() {
+            0 => Some(0),
+            own if own == body.signers.len() => body.input_sum().map(|sum| sum.units()),
+            _ => body.inputs.iter().map(own_part).sum(),
+        }
+    }
+
     fn units(&self, owner: Owner) -> u64 {
         self.coins(owner, self.height).iter().map(|coin| coin.amount.units()).sum()
     }
@@ -258,7 +289,13 @@ impl<'a> Server<'a> {
 
     fn sum(&self, owners: &[Owner]) -> Value {
         let spendable: Vec<u64> = owners.iter().map(|owner| self.units(*owner)).collect();
-        let used = spendable.iter().rposition(|units| *units > 0).map_or(0, |last| last + 1);
+        let mut parties = BTreeSet::new();
+        for transaction in self.finals().map(|done| &done.transaction).chain(self.pending()) {
+            parties.extend(transaction.body.signers.iter().map(Owner::from));
+            parties.extend(transaction.body.outputs.iter().map(|output| *output.lock.owner()));
+        }
+        let last = owners.iter().zip(&spendable).rposition(|(owner, units)| *units > 0 || parties.contains(owner));
+        let used = last.map_or(0, |last| last + 1);
         json!({"known_from": self.node.first_block, "total": self.balance(owners), "spendable": spendable, "used": used})
     }
 
@@ -282,12 +319,14 @@ impl<'a> Server<'a> {
         }
         let (owners, memo) = (owners(&params[0]), params[3].as_str().map(|memo| hex::decode(memo).unwrap()));
         let entry = |transaction: &Transaction, status: &str| {
-            let (body, received) = (&transaction.body, paid_to(&transaction.body, &owners).units());
-            let signs = body.signers.iter().any(|key| owners.contains(&Owner::from(key)));
-            let is_listed = (signs || received > 0) && memo.as_ref().is_none_or(|memo| *memo == body.memo);
+            let body = &transaction.body;
+            let own = body.outputs.iter().filter(|output| owners.contains(output.lock.owner()));
+            let received: u64 = own.map(|output| output.amount.units()).sum();
+            let spent = self.spent(body, &owners);
+            let is_listed = (spent != Some(0) || received > 0) && memo.as_ref().is_none_or(|memo| *memo == body.memo);
             is_listed.then(|| {
                 let memo = (!self.node.is_old).then(|| hex::encode(&body.memo));
-                json!({"txid": transaction.txid(), "status": status, "final": status != "pending", "received": received, "spent": u64::from(signs), "memo": memo})
+                json!({"txid": transaction.txid(), "status": status, "final": status != "pending", "received": received, "spent": spent, "memo": memo})
             })
         };
         let before = params[2]["height"].as_u64().zip(params[2]["position"].as_u64());
@@ -366,8 +405,8 @@ impl<'a> Server<'a> {
         let coinbase = || {
             (self.node.first_block..=tip)
                 .rev()
+                .filter(|at| tip - at < 12 || self.state.ledger.offenders.values().any(|slashed| slashed == at))
                 .map(|at| (Ledger::coinbase(at), at))
-                .take(12)
                 .find(|(body, _)| body.txid() == txid)
         };
         let found = found.map(|done| (done.transaction.body.clone(), self.height_of(done))).or_else(coinbase);

@@ -44,6 +44,7 @@ pub fn run(seed: u64) -> Outcome {
         }
         scenario.calm_day().await;
         Box::pin(super::copies::run(&world)).await;
+        Box::pin(super::stake::run(&world)).await;
     }));
     let mut state = world.state();
     Outcome { violation: state.violation.take(), events: std::mem::take(&mut state.events) }

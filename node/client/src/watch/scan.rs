@@ -4,12 +4,13 @@ use super::backlog::Backlog;
 use super::delivery::Delivery;
 use super::progress::{Coverage, Progress};
 use super::{Declined, Incoming, Watcher};
-use crate::history::{Entry, Extent, Listing, Query, payers};
+use crate::history::{Entry, Extent, Kind, Listing, Query, classify, payers};
+use crate::wallet::format_time;
 use crate::{Chain, Error};
 use std::collections::{BTreeMap, BTreeSet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
+use timecoin_protocol::transaction::TransactionBody;
 
 /// Number of blocks without a payment after which progress is saved anyway, since the node may
 /// prune old blocks.
@@ -19,32 +20,35 @@ const RELISTED_MAX: usize = 10;
 /// Number of the pool's newest transactions that a quick pass asks for. It grows until it reaches a reported one.
 const POOL_FIRST: usize = 16;
 
-/// Returns what a transaction pays to each of the `own` addresses, and whether they signed it.
-///
-/// Change is never income. A wallet puts it last, so an own signer's output counts only if change
-/// follows it.
-fn incomes(body: &TransactionBody, own: &BTreeSet<Owner>) -> (BTreeMap<Owner, Amount>, bool) {
-    let signers: Vec<Owner> = body.signers.iter().map(Owner::from).collect();
-    let is_internal = signers.iter().any(|signer| own.contains(signer));
-    let is_back = |output: &Output| signers.contains(output.lock.owner());
-    let (outputs, has_change) = match body.outputs.split_last() {
-        Some((last, others))
-            if is_internal && !others.is_empty() && (is_back(last) || own.contains(last.lock.owner())) =>
-        {
-            (others, true)
+/// The money that a transaction brings to a wallet's addresses.
+#[derive(Default)]
+struct Arrivals {
+    /// The sum of the payments to each address. Change is never income.
+    sums: BTreeMap<Owner, Amount>,
+    /// Stake, with the word for its state. It can still be slashed, so a shop must not credit it like a payment.
+    stakes: Vec<(Owner, Amount, &'static str)>,
+    /// Whether the wallet has signed the transaction.
+    is_internal: bool,
+}
+
+impl Arrivals {
+    fn of(body: &TransactionBody, own: &BTreeSet<Owner>) -> Self {
+        let is_internal = body.signers.iter().any(|signer| own.contains(&signer.into()));
+        let mut found = Self { is_internal, ..Self::default() };
+        for (kind, output) in classify(body, &|owner| own.contains(owner), is_internal) {
+            let owner = *output.lock.owner();
+            match kind {
+                Kind::Income | Kind::Reward | Kind::Internal => {
+                    let sum = found.sums.entry(owner).or_default();
+                    *sum = Amount(sum.units().saturating_add(output.amount.units()));
+                }
+                Kind::Bond | Kind::BondFromOther => found.stakes.push((owner, output.amount, "bonded")),
+                Kind::Withdrawal | Kind::WithdrawalFromOther => found.stakes.push((owner, output.amount, "unbonding")),
+                _ => {}
+            }
         }
-        _ => (&body.outputs[..], false),
-    };
-    let mut sums: BTreeMap<Owner, Amount> = BTreeMap::new();
-    for output in outputs.iter().filter(|output| has_change || !is_back(output)) {
-        if let Lock::Address(owner) = output.lock
-            && own.contains(&owner)
-        {
-            let sum = sums.entry(owner).or_default();
-            *sum = Amount(sum.units().saturating_add(output.amount.units()));
-        }
+        found
     }
-    (sums, is_internal)
 }
 
 /// The outcome of a pass.
@@ -180,7 +184,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         Backlog::new(due.map(|entry| entry.txid).collect(), self.watcher.checkpoint)
     }
 
-    /// Proves a transaction and reports its payments to the `wanted` addresses, unless its block is
+    /// Proves a transaction and reports its payments and stake for the `wanted` addresses, unless its block is
     /// below `from`. Returns whether there were any, and the proven height.
     async fn report(
         &mut self,
@@ -194,11 +198,22 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         // The list only says which receipts to ask for.
         let proof = backlog.receipt(chain, txid).await?;
         let (body, height) = (&proof.receipt.payment, proof.proven.height.map(|height| height.0));
-        let (sums, internal) = incomes(body, own);
-        if internal && !self.watcher.internal || height.is_some_and(|height| height < from) {
+        if height.is_some_and(|height| height < from) {
             return Ok((false, height));
         }
+        let Arrivals { sums, stakes, is_internal: internal } = Arrivals::of(body, own);
         let mut has_any = false;
+        for (owner, amount, state) in stakes.iter().filter(|(owner, ..)| wanted.contains(owner)) {
+            has_any = true;
+            let (amount, address) = (format_time(*amount), chain.address(owner));
+            (self.delivery.note)(&format!(
+                "{txid} brings {amount} TIME of {state} money to {address}. It is not delivered as a payment, now or \
+                 later, since a tenth of it can be slashed until it is spent"
+            ));
+        }
+        if internal && !self.watcher.internal {
+            return Ok((has_any, height));
+        }
         for (owner, amount) in &sums {
             if !wanted.contains(owner) {
                 continue;
@@ -229,6 +244,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
 #[cfg(test)]
 mod tests {
     use super::*;
+    use timecoin_protocol::transaction::{Lock, Output};
     use timecoin_testkit::key;
 
     #[test]
@@ -256,7 +272,7 @@ mod tests {
                 memo: Vec::new(),
                 signers: signers.iter().map(|number| key(1, *number).public()).collect(),
             };
-            let (sums, is_internal) = incomes(&body, &[owner(1), owner(2)].into());
+            let Arrivals { sums, is_internal, .. } = Arrivals::of(&body, &[owner(1), owner(2)].into());
             assert_eq!(sums, expected.iter().map(|to| (owner(*to), Amount(5))).collect(), "{signers:?} {payees:?}");
             assert_eq!(is_internal, signers != [9]);
         }

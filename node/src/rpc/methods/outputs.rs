@@ -12,11 +12,13 @@ use crate::rpc::shape;
 use crate::store::Rank;
 use crate::view::{Pinned, PoolEntry};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use timecoin_api::{self as api, Coin, Selection, StatusName, TxOut};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
-use timecoin_protocol::transaction::OutPoint;
+use timecoin_protocol::transaction::{Lock, OutPoint};
+use timecoin_protocol::validator::Height;
 
 methods![
     Method {
@@ -72,7 +74,43 @@ methods![
         public: Some(cost::READ),
         handler: Storage(select),
     },
+    Method {
+        name: "getslashedstake",
+        about: "Returns all slashings up to the last block, each with the unspent outputs that lose a tenth by it.",
+        params: &[],
+        result: "the slashed stake",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::READ),
+        handler: Storage(slashed_stake),
+    },
 ];
+
+fn slashed_stake(context: &Context, _: &Args) -> Result<api::SlashedStake, RpcError> {
+    let Pinned { state, .. } = &*context.pinned();
+    let mut slashings = BTreeMap::new();
+    for (&validator, offender) in &*state.offenders {
+        slashings
+            .insert(validator, api::Slashing { validator, height: offender.height, outputs: Vec::new(), _more: () });
+    }
+    for (&OutPoint { txid, index: vout }, utxo) in &*state.bonds {
+        if let Lock::Bond { validator, owner } | Lock::Unbonding { validator, owner } = utxo.output.lock
+            && let Some(slashing) = slashings.get_mut(&validator)
+        {
+            let height = Height(utxo.height);
+            slashing.outputs.push(api::SlashedOutput {
+                txid,
+                vout,
+                height,
+                owner,
+                amount: utxo.output.amount,
+                _more: (),
+            });
+        }
+    }
+    Ok(api::SlashedStake { height: state.height, slashings: slashings.into_values().collect(), _more: () })
+}
 
 fn coin(context: &Context, unspent: &Unspent, state: &ChainState) -> Coin {
     let utxo = if let Unspent::Committed(utxo) = unspent { Some(utxo) } else { None };

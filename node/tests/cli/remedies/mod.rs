@@ -10,7 +10,7 @@ mod histories;
 mod keys_page;
 mod mounts;
 mod new_networks;
-mod offender;
+pub mod offender;
 mod payments;
 mod rpc;
 mod running;

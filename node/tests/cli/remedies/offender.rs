@@ -12,7 +12,8 @@ use timecoin_node::wallet::read_key;
 use timecoin_protocol::block::evidence::TwoBlockVotes;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Evidence};
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::hash::BlockHash;
+use timecoin_protocol::hash::{BlockHash, GenesisHash};
+use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::validator::{Epoch, Height, Round};
 use timecoin_protocol::wire::{Topic, Vote, VoteBundle};
 use tokio_util::sync::CancellationToken;
@@ -24,12 +25,17 @@ const BOND: &str = "time-cli bond 2000 --validator-key my-node/validator.key";
 async fn accuse(site: &Site) {
     let genesis = read_genesis(&site.path("genesis.toml")).unwrap().hash();
     let key = read_key(&site.path("my-node/validator.key")).unwrap();
-    let vote = |block| BlockVote::sign(Epoch(0), Height(1), Round(90), BlockPhase::Prevote, block, &key, &genesis);
+    accuse_at(&site.address("founder"), genesis, &key).await;
+}
+
+/// Gossips two contradicting votes of a key to the node at `peer`.
+pub async fn accuse_at(peer: &str, genesis: GenesisHash, key: &SecretKey) {
+    let vote = |block| BlockVote::sign(Epoch(0), Height(1), Round(90), BlockPhase::Prevote, block, key, &genesis);
     let evidence = Evidence::BlockVotes(TwoBlockVotes::of(&vote(None), &vote(Some(BlockHash([1; 32])))).unwrap());
 
     let mut config = NetworkConfig::new(genesis, Keypair::generate_ed25519());
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
-    config.bootstrap = vec![site.address("founder").parse().unwrap()];
+    config.bootstrap = vec![peer.parse().unwrap()];
     let network = Box::pin(network::listen(config, &mut Registry::default())).await.unwrap();
     let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
     let commands = network.commands.clone();

@@ -1,11 +1,13 @@
 //! Exports: their dates, their periods, and their balances while payments arrive.
 
-use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by};
+use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, owner};
 use crate::shop::proxy::{asks_for_tip, liar, refusal};
 use crate::shop::traffic::{Customers, PRICE};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
-use timecoin_harness::until;
+use timecoin_client::history::Extent;
+use timecoin_client::{Chain, Client, Trust};
+use timecoin_harness::{Port, block_on, until};
 
 /// Waits for the start of the next second, and returns it.
 pub fn next_second() -> String {
@@ -104,4 +106,67 @@ fn a_node_without_old_blocks_exports_balances_while_payments_arrive() {
     let period = format!("{line} {there} --since 2020");
     net.cli(&period).fails_with("lacks the blocks below");
     net.cli(&format!("{period} --rpc {} --cookie {}", net.url(), net.cookie().display())).ok();
+}
+
+/// Regression test: after a relaunch, each earlier month had the money of the new genesis as both balances.
+#[test]
+fn a_period_before_the_genesis_has_no_balances() {
+    let net = Net::new();
+    let history = |period: &str| net.cli(&format!("history {} --json {period}", net.address(ANN)));
+    history("--since 2020-01 --until 2020-02").fails_with("this network began at");
+    history("--until 2020").fails_with("this network began at");
+    assert!(history("--since 2020").ok().err.contains("opening balance is that of the genesis"));
+    assert!(!history("--until 9000").ok().err.contains("genesis"));
+}
+
+/// Regression test: only a period turned to the second node.
+#[test]
+fn every_history_turns_to_a_node_that_has_all_of_it() {
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    let shop = net.address(SHOP);
+    let txid = net.send(ANN, &shop, "5");
+    let (_late, port, pruned) = net.join_late();
+    let closed = Port::reserve();
+    for form in ["", "--csv", "--json", "--limit 3"] {
+        let line = format!("history {shop} {form} {pruned} --cookie {} --rpc", net.cookie().display());
+        let whole = net.cli(&format!("{line} {}", net.url())).ok();
+        assert!(whole.out.contains(&txid) && !whole.err.contains("lacks"), "{}{}", whole.out, whole.err);
+        assert!(net.cli(&format!("{line} http://{}", closed.address())).ok().err.contains("lacks blocks below"));
+    }
+    let nodes =
+        [(format!("http://{}", port.address()), net.path("net/node-2/data/rpc.cookie")), (net.url(), net.cookie())];
+    block_on(async {
+        let client = Client::with_nodes(
+            nodes.iter().map(|(url, cookie)| (url.as_str(), Some(cookie.as_path()))),
+            Duration::ZERO,
+        )
+        .unwrap();
+        let chain = Chain::connect(client, Trust::default()).await.unwrap();
+        assert_eq!(chain.history(&[owner(SHOP)], Extent::ALL).await.unwrap().len(), 1);
+        assert_eq!(chain.first_block().await.unwrap(), 1);
+    });
+}
+
+/// Regression test: it fetched a receipt for each later payment too.
+#[test]
+fn a_closed_period_proves_only_its_own_payments() {
+    let net = Net::new();
+    let mut customers = Customers::new(&net);
+    customers.buy(1);
+    net.await_empty_pool();
+    let end = next_second();
+    let (sender, receipts) = std::sync::mpsc::channel();
+    let counter = liar(&net, move |call, honest| {
+        if call["method"] == "getreceipt" {
+            sender.send(()).unwrap();
+        }
+        honest()
+    });
+    let export =
+        |start| net.cli(&format!("history {} --csv {start} --until {end} --rpc {counter}", net.address(SHOP))).ok().out;
+    let before = ["", "--since 2020"].map(export);
+    customers.buy(10);
+    net.await_empty_pool();
+    assert_eq!(["", "--since 2020"].map(export), before);
+    assert_eq!(receipts.try_iter().count(), 4);
 }

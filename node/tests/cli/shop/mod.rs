@@ -25,6 +25,7 @@ mod proxy;
 mod released;
 mod retries;
 mod skipping;
+mod stake;
 mod traffic;
 mod trust;
 mod tunnels;

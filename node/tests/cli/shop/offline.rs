@@ -90,7 +90,8 @@ fn a_cold_wallet_bonds_for_a_validator_key_that_it_never_meets() {
     cold("sign back.json --yes").ok();
     hot(&net, "submit back.json").ok();
     assert_eq!(hot(&net, "--json balance").json()["bonded"], 0);
-    assert_eq!(hot(&net, "history").ok().out.matches("bond or withdrawal").count(), 2);
+    let table = hot(&net, "history").ok().out;
+    assert_eq!(["bond: 1000 TIME", "withdrawal: 999.9"].map(|remark| table.matches(remark).count()), [1, 1], "{table}");
 }
 
 #[test]

@@ -53,8 +53,15 @@ export const isIncome = (payment) => (payment.amount ?? 0n) > 0n;
  */
 const isCancellation = ({ memo, amount, fee }) => memo === "cancel" && amount === 0n && fee > 0n;
 
+/**
+ * Returns the name of an entry that moves stake. Such money is locked, so it must not pass for a payment.
+ * @param {HistoryEntry} payment
+ */
+const stakeOf = ({ kind }) => kind?.startsWith("bond") ? "Bond" : kind?.startsWith("withdrawal") && "Withdrawn bond";
+
 /** @param {HistoryEntry} payment */
-const titleOf = (payment) => isCancellation(payment) ? "Cancelled" : isIncome(payment) ? "Received" : "Paid";
+const titleOf = (payment) =>
+  stakeOf(payment) || (isCancellation(payment) ? "Cancelled" : isIncome(payment) ? "Received" : "Paid");
 
 /**
  * @param {App} app
@@ -64,7 +71,8 @@ const titleOf = (payment) => isCancellation(payment) ? "Cancelled" : isIncome(pa
 function row(app, payment, label) {
   const units = isCancellation(payment) ? -payment.fee : payment.amount;
   const sum = units === null ? "?" : formatAmount(units).replace("-", "−").replace(/^(?=\d)/, "+");
-  const name = isCancellation(payment) ? "Fee for cancelling" : label || payment.memo || "Payment";
+  const unnamed = stakeOf(payment) ? "Stake" : "Payment";
+  const name = isCancellation(payment) ? "Fee for cancelling" : label || payment.memo || unnamed;
   const detail = payment.final ? `${titleOf(payment)} ${when(payment.date)}` : "Not final yet";
   const open = el(
     "button",
