@@ -340,7 +340,7 @@ export interface Wallet {
   newAddress(options?: Abortable): Promise<string>;
   /**
    * Returns the money, according to the node. It covers at least `search` addresses, and 100 beyond the last used one.
-   * The default is all 10,000 until a restored wallet has found money, or was given `search`.
+   * The default is all 10,000 until a node with all blocks has found the wallet in use, or it was given a lower `search`.
    */
   balance(options?: Abortable & { search?: number }): Promise<Balance>;
   /** Returns the payments, newest first. */

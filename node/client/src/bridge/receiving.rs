@@ -7,6 +7,7 @@ use super::session::Session;
 use super::values::{Arguments, amount, date, incoming, object, payee, required, text, units};
 use crate::account::{self, Network};
 use crate::balance::ADDRESSES_MAX;
+use crate::funded::Recheck;
 use crate::history::{Entry, Extent, Movement, Sightings};
 use crate::host::Task;
 use crate::invoice::POLL_INTERVAL;
@@ -51,8 +52,12 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
     let survey = match (account, extent) {
         (Account::Address(owner), _) => session.chain.survey(&[owner]).await?,
         (Account::Wallet(wallet), Some(extent)) => {
-            let (_, survey) = wallet.search_at_least(extent).await?;
-            // The caller has chosen the extent, so later calls do not search all addresses either.
+            let recheck = if extent == ADDRESSES_MAX { Recheck::All } else { Recheck::Funded };
+            if extent < ADDRESSES_MAX {
+                // The caller has chosen the extent, so later calls do not search all addresses either.
+                wallet.waive_search().await?;
+            }
+            let (_, survey) = wallet.search_at_least(extent, recheck).await?;
             wallet.note_used(wallet.home()).await?;
             survey
         }
@@ -197,7 +202,7 @@ struct Watched(Arc<Wallet>);
 
 impl Addresses for Watched {
     fn owners(&self) -> Task<'_, Result<Vec<Owner>, Error>> {
-        Box::pin(self.0.owners_ahead())
+        Box::pin(self.0.watched_owners())
     }
 }
 

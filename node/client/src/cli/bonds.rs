@@ -147,7 +147,7 @@ impl UnbondArgs {
         let rate = self.fee.fee_rate.unwrap_or(fee_rate(chain.client()).await?);
         let limits = limits(&chain.client().chain_info().await?);
         let mut holdings = Vec::new();
-        for owner in holders(chain, &wallet.owners().await?).await? {
+        for owner in holders(&wallet).await? {
             let key = wallet.public_key(&owner).ok_or(BuildError::KeyMissing(owner))?;
             let found = bonds_of(chain, &owner).await?;
             holdings.extend(found.into_iter().map(|(validator, bonds)| Holding { key, validator, bonds }));

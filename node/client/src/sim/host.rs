@@ -41,6 +41,11 @@ impl Process {
         Self { world: world.clone(), steps: Arc::new(AtomicI64::new(steps)), first_node, salts: Arc::default() }
     }
 
+    pub fn killed_after(self, steps: u64) -> Self {
+        self.steps.store(steps as i64, Relaxed);
+        self
+    }
+
     pub fn client(&self) -> Client {
         let count = self.world.state().nodes.len();
         let urls = (0..count).map(|at| format!("node {}", (self.first_node + at) % count)).collect();

@@ -3,10 +3,11 @@
 //! Several processes share one wallet and are killed between any two steps. Answers get lost, days
 //! pass, and nodes restart, lag, prune, throttle, hang or lie. In half of the seeds, a gateway sends each single call
 //! to a node of its own, with its own lag. The simulator checks that no order is
-//! paid twice, that success means that this order was paid, that refunds stay within their payment,
+//! paid twice, that success means that this order was paid, that a failure names an attempt that lives,
+//! that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
 //! Each seed then runs [`copies`], in which the wallet has backups and copies, and [`stake`], in which it bonds and is
-//! slashed.
+//! slashed. Every fourth ends with [`restores`], in which a large wallet is restored without its old blocks.
 //!
 //! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
 //! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no
@@ -21,7 +22,9 @@ mod host;
 mod ledger;
 mod node;
 mod payers;
+mod restores;
 mod scenario;
+mod scripted;
 mod shop;
 mod stake;
 mod world;
@@ -81,6 +84,8 @@ fn seeds() {
             "one transaction for two orders",
             "stopped by a copy",
             "warned",
+            "retry failed",
+            "restored without old blocks",
             "slashing",
             "slashing-reversed",
             "withdrawal-from-other",
@@ -88,14 +93,6 @@ fn seeds() {
         ];
         assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");
     }
-}
-
-/// Regression test: these seeds found a torn address counter, and a resent payment that passed for a
-/// new one. In the last two, a later page came from a node that lagged and overstated its tip, and from an old node
-/// that had pruned.
-#[test]
-fn known_faults_stay_mended() {
-    assert_eq!([63_656, 96_737, 2_048, 28_913].map(|seed| scenario::run(seed).violation), [const { None }; 4]);
 }
 
 #[test]

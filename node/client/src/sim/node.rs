@@ -34,6 +34,8 @@ pub struct Node {
     pub first_block: u64,
     /// Whether it has only the methods of version 0.2.0.
     pub is_old: bool,
+    /// Whether it always names a tip that it has not reached.
+    pub overstates_tip: bool,
     /// The number of inputs that its rules allow.
     pub inputs_max: usize,
 }
@@ -184,7 +186,13 @@ impl<'a> Server<'a> {
             "sumbalances" if !self.node.is_old => self.sum(&owners(&params[0])),
             "getslashedstake" if !self.node.is_old => self.slashed_stake(),
             "listunspent" => self.unspent(&params[0]),
-            "getaddresshistory" => self.history(params)?,
+            "getactivity" if !self.node.is_old => self.activity(params[0].as_u64().unwrap()),
+            "getaddresshistory" => {
+                if let Some(next) = self.state.successors.pop_front() {
+                    self.state.nodes[self.at] = next;
+                }
+                self.history(params)?
+            }
             "sendrawtransaction" => self.send(from_hex(params[0].as_str().unwrap()).unwrap())?,
             "getreceipt" if self.node.is_old && !params[3].is_null() => return Err(refusal("bad-parameter")),
             "getreceipt" => json!({"txid": params[0], "receipt": self.receipt(txid())?}),
@@ -200,7 +208,7 @@ impl<'a> Server<'a> {
 
     fn info(&mut self) -> Value {
         let tip = self.height.min(self.state.ledger.tip());
-        let blocks = if self.lies("height invented", 8) { tip + 1_000 } else { tip };
+        let blocks = if self.node.overstates_tip || self.lies("height invented", 8) { tip + 1_000 } else { tip };
         let (ledger, zeros) = (&self.state.ledger, "0".repeat(64));
         let mut rules = json!(timecoin_protocol::rules::RuleSet::NEWEST.limits());
         ["set", "block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"]
@@ -287,16 +295,37 @@ impl<'a> Server<'a> {
         json!({"spendable": spendable, "final": spendable, "committed": 0, "pending": pending, "bonded": 0, "unbonding": 0, "rewards": 0, "outputs": 0})
     }
 
-    fn sum(&self, owners: &[Owner]) -> Value {
-        let spendable: Vec<u64> = owners.iter().map(|owner| self.units(*owner)).collect();
+    /// Returns the signers and payees of the transactions in the pool, and in the blocks from a height on.
+    fn parties(&self, from: u64) -> BTreeSet<Owner> {
+        let finals = self.finals().filter(|done| self.height_of(done) >= from);
         let mut parties = BTreeSet::new();
-        for transaction in self.finals().map(|done| &done.transaction).chain(self.pending()) {
+        for transaction in finals.map(|done| &done.transaction).chain(self.pending()) {
             parties.extend(transaction.body.signers.iter().map(Owner::from));
             parties.extend(transaction.body.outputs.iter().map(|output| *output.lock.owner()));
         }
-        let last = owners.iter().zip(&spendable).rposition(|(owner, units)| *units > 0 || parties.contains(owner));
-        let used = last.map_or(0, |last| last + 1);
-        json!({"known_from": self.node.first_block, "total": self.balance(owners), "spendable": spendable, "used": used})
+        parties
+    }
+
+    fn activity(&mut self, from: u64) -> Value {
+        let prefixes: String = self.parties(from).iter().map(|party| hex::encode(&party.0[..4])).collect();
+        let info = self.info();
+        json!({
+            "prefixes": prefixes, "complete": self.node.first_block <= from, "current": info["initialblockdownload"] == false,
+            "tip": {"genesis_hash": info["genesis_hash"], "height": info["blocks"], "time_ms": info["time_ms"]},
+        })
+    }
+
+    fn sum(&mut self, owners: &[Owner]) -> Value {
+        let spendable: Vec<u64> = owners.iter().map(|owner| self.units(*owner)).collect();
+        let positions = |parties: BTreeSet<Owner>| {
+            Vec::from_iter((0..owners.len()).filter(|at| spendable[*at] > 0 || parties.contains(&owners[*at])))
+        };
+        let used = positions(self.parties(0)).last().map_or(0, |last| last + 1);
+        let info = self.info();
+        json!({
+            "known_from": self.node.first_block, "total": self.balance(owners), "spendable": spendable, "used": used,
+            "funded": positions(self.parties(IN_POOL)), "height": info["blocks"], "current": info["initialblockdownload"] == false,
+        })
     }
 
     fn unspent(&mut self, address: &Value) -> Value {

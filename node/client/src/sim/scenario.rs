@@ -45,6 +45,9 @@ pub fn run(seed: u64) -> Outcome {
         scenario.calm_day().await;
         Box::pin(super::copies::run(&world)).await;
         Box::pin(super::stake::run(&world)).await;
+        if world.one_in(4) {
+            Box::pin(super::restores::run(&world)).await;
+        }
     }));
     let mut state = world.state();
     Outcome { violation: state.violation.take(), events: std::mem::take(&mut state.events) }

@@ -1,13 +1,13 @@
 //! The receiving side: customers pay requests, the shop asks for their status, and a watcher reports.
 
 use super::host::Process;
-use super::ledger::{KEYS, TIME, own};
+use super::ledger::{TIME, own};
 use super::node::LAG_MS_MAX;
 use super::world::World;
 use crate::history::{Extent, Query, date};
 use crate::wallet::PaymentRequest;
 use crate::watch::{Declined, Incoming, Watcher};
-use crate::{Chain, Error, Invoice, InvoiceState, Trust, Wallet};
+use crate::{Chain, Error, Invoice, InvoiceState, Trust};
 use futures::future::join;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -135,11 +135,7 @@ impl Shop {
     /// Restores the wallet into a new state directory, and asks for its balance.
     pub async fn restore(&self) {
         let process = Process::start(&self.world, 1_000);
-        let work = async {
-            let (chain, keys) =
-                (Chain::connect(process.client(), Trust::default()).await?, KEYS.iter().map(|key| key.public()));
-            Wallet::watch_only(chain, keys.collect(), 1, Some("restored".as_ref()))?.balance().await
-        };
+        let work = async { super::restores::open(&process).await?.balance().await };
         if let Some(Ok(balance)) = process.run(600_000, work).await {
             self.world.check(balance.spendable >= FAR_UNITS, || format!("the restored wallet has only {balance:?}"));
         }

@@ -2,7 +2,7 @@
 
 use super::ledger::Ledger;
 use super::node::Node;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
@@ -30,6 +30,8 @@ pub struct State {
     pub claims: BTreeSet<PathBuf>,
     pub ledger: Ledger,
     pub nodes: Vec<Node>,
+    /// Nodes that a script puts in the place of the answering one, each after one call for a history.
+    pub successors: VecDeque<Node>,
     pub events: BTreeMap<&'static str, u64>,
     pub violation: Option<String>,
 }
@@ -93,6 +95,7 @@ impl World {
             claims: BTreeSet::new(),
             ledger,
             nodes: Vec::new(),
+            successors: VecDeque::new(),
             events: BTreeMap::new(),
             violation: None,
         })))

@@ -4,6 +4,7 @@ use super::backlog::Backlog;
 use super::delivery::Delivery;
 use super::progress::{Coverage, Progress};
 use super::{Declined, Incoming, Watcher};
+use crate::funded::FEW_ADDRESSES;
 use crate::history::{Entry, Extent, Kind, Listing, Query, classify, payers};
 use crate::wallet::format_time;
 use crate::{Chain, Error};
@@ -15,6 +16,8 @@ use timecoin_protocol::transaction::TransactionBody;
 /// Number of blocks without a payment after which progress is saved anyway, since the node may
 /// prune old blocks.
 const QUIET_BLOCKS: u64 = 100;
+/// The same for a large wallet, whose every pass reads the activity of the whole network in those blocks.
+const QUIET_BLOCKS_OF_LARGE: u64 = 3;
 /// Number of listed transactions in blocks from which progress passes them at once, so that they are not listed again.
 const RELISTED_MAX: usize = 10;
 /// Number of the pool's newest transactions that a quick pass asks for. It grows until it reaches a reported one.
@@ -131,8 +134,9 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         }
         let passable = listing.entries.iter().filter(|entry| entry.height.is_some_and(|height| height <= complete));
         let is_busy = passable.count() >= RELISTED_MAX;
+        let quiet_blocks = if owners.len() > FEW_ADDRESSES { QUIET_BLOCKS_OF_LARGE } else { QUIET_BLOCKS };
         // At least once per epoch, which also keeps the trusted validators current.
-        if is_busy || complete >= saved_from.saturating_add(QUIET_BLOCKS.min(chain.genesis().params.epoch_blocks)) {
+        if is_busy || complete >= saved_from.saturating_add(quiet_blocks.min(chain.genesis().params.epoch_blocks)) {
             // An invented height would make every later start skip payments.
             chain.reach(listing.view.info.blocks.0).await?;
             self.progress.reach(complete.saturating_add(is_busy.into()));

@@ -1,7 +1,7 @@
 //! Validators and bonds, as a node lists them.
 
 use crate::account::{LockShape, unspent};
-use crate::{Chain, Error};
+use crate::{Chain, Error, Wallet};
 use std::collections::BTreeMap;
 use timecoin_api::ListedMasternode;
 use timecoin_protocol::address::Owner;
@@ -84,9 +84,13 @@ impl Listed {
 ///
 /// A node sums up many addresses in one call, but lists the outputs of only one. So the others are
 /// found by bisection.
-pub(super) async fn holders(chain: &Chain, owners: &[Owner]) -> Result<Vec<Owner>, Error> {
-    let Some((home, others)) = owners.split_first() else { return Ok(Vec::new()) };
-    let mut holders = vec![*home];
+pub(super) async fn holders(wallet: &Wallet) -> Result<Vec<Owner>, Error> {
+    let chain = wallet.chain();
+    let (owners, survey) = wallet.search().await?;
+    let may_be_funded = |(_, units): &(Owner, Option<u64>)| units.is_some() || survey.height.is_none();
+    let others: Vec<Owner> =
+        owners.into_iter().zip(survey.spendable).skip(1).filter(may_be_funded).map(|(owner, _)| owner).collect();
+    let mut holders = vec![wallet.home()];
     let mut open: Vec<&[Owner]> = others.chunks(SURVEYED_MAX).rev().collect();
     while let Some(part) = open.pop() {
         if part.len() <= LISTED_MAX {

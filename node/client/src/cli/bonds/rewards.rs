@@ -31,7 +31,7 @@ pub(super) async fn note(
     let own = wallet.owners().await?;
     let foreign = Some(payout).filter(|payout| !own.contains(payout));
     let mut bonds = Bonds { own: amount, other: None, unlisted: listed.bond() };
-    for owner in holders(chain, &own).await?.iter().chain(&foreign) {
+    for owner in holders(wallet).await?.iter().chain(&foreign) {
         for bond in bonds_of(chain, owner).await?.remove(&validator).unwrap_or_default() {
             bonds.unlisted = bonds.unlisted.checked_sub(bond.amount).unwrap_or_default();
             if Some(*owner) == foreign {
