@@ -1,10 +1,11 @@
 //! Typed calls to a node. Their answers are the node's word; [`Chain`](crate::Chain) checks proofs.
 
+use crate::rpc::{ChainInfo, ListedOutput};
 use crate::wallet::Coin;
 use crate::{Client, Error, RpcFailure};
 use serde::Deserialize;
 use std::time::Duration;
-use timecoin_api::{self as api, ChainInfo, LockKind};
+use timecoin_api::{self as api, LockKind};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};
@@ -76,14 +77,14 @@ pub struct Unspent {
 
 impl Unspent {
     /// Converts an entry of `listunspent`, unless its kind of lock is unknown.
-    pub(crate) fn of(api::Unspent { txid, vout, coin, spendable, burns, .. }: api::Unspent) -> Option<Self> {
-        let lock = match coin.output.lock.kind {
+    pub(crate) fn of(ListedOutput { txid, vout, amount, lock, spendable, burns }: ListedOutput) -> Option<Self> {
+        let lock = match lock.kind {
             LockKind::Address => LockShape::Address {},
-            LockKind::Bond => LockShape::Bond { validator: coin.output.lock.validator? },
+            LockKind::Bond => LockShape::Bond { validator: lock.validator? },
             LockKind::Unbonding => LockShape::Unbonding {},
             _ => return None,
         };
-        Some(Self { txid, vout, amount: coin.output.amount, lock, spendable, burns })
+        Some(Self { txid, vout, amount, lock, spendable, burns })
     }
 
     /// Returns it as a coin of `owner`, if a payment may spend it now.

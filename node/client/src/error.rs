@@ -9,7 +9,8 @@ use crate::wallet::{KeystoreError, PrivateFileError};
 use std::path::{Path, PathBuf};
 use timecoin_api::Gap;
 use timecoin_protocol::address::AddressError;
-use timecoin_protocol::amount::Amount;
+use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
+use timecoin_protocol::bounds::{BURN_DIVISOR, UNBONDING_UNITS_MIN};
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::ReceiptError;
 
@@ -166,6 +167,13 @@ macro_rules! input_errors {
 }
 input_errors!(AddressError, AmountError, PhraseError, RequestError);
 
+/// Returns a limit that allows a fee at the next try too. One that includes a burn is a validator's, whose rewards may
+/// add inputs meanwhile.
+const fn with_margin(fee: Amount) -> Amount {
+    let may_burn = fee.0 >= UNBONDING_UNITS_MIN / BURN_DIVISOR;
+    Amount(fee.0.saturating_add(if may_burn { UNITS_PER_TIME / 1_000 } else { 0 }))
+}
+
 /// Names the blocks that a node lacks.
 pub(crate) fn missing(below: u64, gap: Option<&Gap>) -> String {
     gap.map_or_else(|| format!("the blocks below {below}"), |gap| format!("blocks {} to {}", gap.first, gap.last))
@@ -241,7 +249,7 @@ impl Error {
                 "check --fee-rate, which is in units per byte. Each output beyond the number of inputs costs as much \
                  as 10,000 bytes, and a tenth of a bond burns if its validator signed conflicting votes. To allow \
                  this fee, add --max-fee {}",
-                format_time(*fee)
+                format_time(with_margin(*fee))
             )),
             Self::Unproven { .. } => Some("ask another node with --rpc".to_owned()),
             Self::OtherNetwork { .. } => Some(

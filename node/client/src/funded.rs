@@ -10,7 +10,7 @@
 //! fail for lack of money.
 
 use crate::balance::Survey;
-use crate::rpc::{ADDRESS_PREFIX_BYTES, Backoff, Tip, View, from_hex};
+use crate::rpc::{Backoff, Tip, View, from_hex, prefix};
 use crate::{Chain, Error};
 use std::path::PathBuf;
 use timecoin_protocol::address::Owner;
@@ -34,7 +34,7 @@ pub(crate) enum Recheck {
 
 /// An address in the cache: its prefix, the first block that the row may not reflect, and its spendable units if it
 /// has money of any kind.
-type Row = ([u8; ADDRESS_PREFIX_BYTES], u64, Option<u64>);
+type Row = (u64, u64, Option<u64>);
 
 /// The addresses of a list that may have a transaction in the pool or in recent blocks.
 pub(crate) struct Active {
@@ -43,10 +43,6 @@ pub(crate) struct Active {
     /// The block up to which the other addresses have none.
     pub(crate) tip: Tip,
     pub(crate) view: View,
-}
-
-fn prefix(owner: &Owner) -> [u8; ADDRESS_PREFIX_BYTES] {
-    owner.0.first_chunk().copied().unwrap_or_default()
 }
 
 /// Returns the owners whose flags are set.
@@ -69,7 +65,7 @@ impl Chain {
             self.ensure_same_network(&view)?;
             if tip.height >= tip_min {
                 // The first address always counts, so that the next call has a subject, and names its node's state.
-                let others = owners.iter().skip(1).map(|owner| prefixes.contains(&prefix(owner)));
+                let others = owners.iter().skip(1).map(|owner| prefixes.binary_search(&prefix(&owner.0)).is_ok());
                 return Ok(Some(Active { flags: std::iter::once(true).chain(others).collect(), tip, view }));
             }
             if !backoff.pause().await {
@@ -119,10 +115,10 @@ impl Chain {
         let text = self.host().read(file).await.ok().flatten().unwrap_or_default();
         let fits = |(genesis, rows): &(GenesisHash, Vec<Row>)| {
             *genesis == self.network().genesis_hash
-                && rows.iter().zip(owners).all(|(row, owner)| row.0 == prefix(owner))
+                && rows.iter().zip(owners).all(|(row, owner)| row.0 == prefix(&owner.0))
         };
         let mut rows = from_hex(&text).filter(fits).map(|(_, rows)| rows).unwrap_or_default();
-        rows.extend(owners.iter().skip(rows.len()).map(|owner| (prefix(owner), 0, None)));
+        rows.extend(owners.iter().skip(rows.len()).map(|owner| (prefix(&owner.0), 0, None)));
         rows
     }
 }

@@ -8,7 +8,7 @@ use super::values::{Arguments, amount, date, incoming, object, payee, required, 
 use crate::account::{self, Network};
 use crate::balance::ADDRESSES_MAX;
 use crate::funded::Recheck;
-use crate::history::{Entry, Extent, Movement, Sightings};
+use crate::history::{Entry, Extent, Movement, Query, Sightings};
 use crate::host::Task;
 use crate::invoice::POLL_INTERVAL;
 use crate::order::digest;
@@ -74,7 +74,11 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
 
 pub(super) async fn history(session: &Session, arguments: Arguments) -> Result<Value, Error> {
     let (owners, extent) = wanted_history(session, arguments).await?;
-    Ok(session.chain.history(&owners, extent).await?.into_iter().map(entry).collect())
+    let chain = &session.chain;
+    // The package shows no balances.
+    let statement = chain.most_complete(|| chain.excerpt(Query::new(&owners, extent)), |statement| statement).await?;
+    statement.lacks().iter().for_each(|lack| chain.host().notify(lack));
+    Ok(statement.entries.into_iter().map(entry).collect())
 }
 
 /// Returns a history without slashings. The pages cannot bond, so phones need not load that code.

@@ -1,8 +1,8 @@
 //! An entry of a history, and its figures for accounts.
 
 use super::{Kind, Movement, date};
+use crate::rpc::HistoryEntry;
 use serde::{Deserialize, Serialize};
-use timecoin_api::HistoryEntry;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
@@ -74,8 +74,8 @@ impl Entry {
     pub(super) fn of(entry: HistoryEntry) -> Self {
         Self {
             txid: entry.txid,
-            status: entry.status.status.as_str().to_owned(),
-            height: entry.status.height.map(|height| height.0),
+            status: entry.status.as_str().to_owned(),
+            height: entry.height.map(|height| height.0),
             position: entry.position,
             time_ms: entry.time_ms,
             admitted_ms: entry.admitted_ms,

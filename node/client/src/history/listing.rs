@@ -9,11 +9,11 @@
 
 use super::{Entry, Extent};
 use crate::funded::flagged;
-use crate::rpc::{Backoff, Dialect, PageRequest, Tip, View};
+use crate::rpc::{Backoff, Dialect, History, HistoryEntry, PageRequest, Tip, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error};
 use std::cmp::Reverse;
-use timecoin_api::{History, HistoryEntry, Position};
+use timecoin_api::Position;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::validator::Height;
@@ -119,7 +119,7 @@ impl<'a> Query<'a> {
 
     fn is_recent(&self, entry: &HistoryEntry) -> bool {
         entry.time_ms.is_none_or(|time_ms| time_ms >= self.extent.since_ms)
-            && entry.status.height.is_none_or(|height| height.0 >= self.from)
+            && entry.height.is_none_or(|height| height.0 >= self.from)
     }
 }
 
@@ -220,18 +220,17 @@ impl Chain {
         page: History,
         tip: Option<Tip>,
     ) -> Result<Option<Cursor>, Error> {
-        let newest = page.transactions.first().and_then(|entry| entry.status.height);
+        let newest = page.transactions.first().and_then(|entry| entry.height);
         if tip.is_some_and(|tip| newest > Some(Height(tip.height))) {
             return Err(self.unproven("its history goes beyond its last block"));
         }
         // One node's word does not cover the page of another, which may have pruned and not say so.
         sum.known_from = sum.known_from.zip(page.known_from).map(|(one, other)| one.max(other.0));
         sum.known_from_ms = sum.known_from_ms.zip(page.known_from_ms).map(|(one, other)| one.max(other));
-        let next = page.next.or(page.earlier.flatten()).filter(|next| next.height.0 >= query.from);
+        let next = page.next.or(page.earlier).filter(|next| next.height.0 >= query.from);
         let goes_on = next.is_some() && page.transactions.last().is_none_or(|last| query.is_recent(last));
-        let is_at_next = |last: &&HistoryEntry| {
-            next.map(|next| (next.height, next.position)) == last.status.height.zip(last.position)
-        };
+        let is_at_next =
+            |last: &&HistoryEntry| next.map(|next| (next.height, next.position)) == last.height.zip(last.position);
         let overlap = page.transactions.last().filter(is_at_next).map(|last| last.txid);
         let in_blocks = page.transactions.into_iter().skip(at.overlap.iter().len());
         let recent = page.pool.into_iter().chain(in_blocks).filter(|entry| query.is_recent(entry));

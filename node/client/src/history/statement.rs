@@ -115,7 +115,7 @@ impl Chain {
     }
 
     /// Returns the newest entries, without balances.
-    async fn excerpt(&self, query: Query<'_>) -> Result<Statement, Error> {
+    pub(crate) async fn excerpt(&self, query: Query<'_>) -> Result<Statement, Error> {
         let mut listing = self.list(Query { wants_total: true, ..query }).await?;
         let mut entries = self.checked(std::mem::take(&mut listing.entries), query.owners, None).await?;
         let money = listing.tip.and_then(|tip| tip.total);

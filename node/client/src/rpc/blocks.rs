@@ -1,11 +1,11 @@
 //! Calls about the network and its blocks.
 
 use super::client::INFO;
-use super::{Client, RpcFailure, View, decoded};
+use super::{ChainInfo, Client, RpcFailure, View, decoded};
 use crate::wallet::read_page_url;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use timecoin_api::{self as api, ChainInfo};
+use timecoin_api as api;
 use timecoin_protocol::block::{Commit, Header};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
@@ -120,8 +120,8 @@ impl Client {
     /// Returns the validators that sign the block at a height.
     pub(crate) async fn validator_set(&self, height: Height) -> Result<Arc<ValidatorSet>, RpcFailure> {
         let method = "getvalidators";
-        let set: api::Validators = self.ask_expecting(method, json!([height])).await?;
-        decoded(method, &set.hex)
+        let hex: String = self.answer_expecting(method, json!([height])).await?.into_field("hex")?;
+        decoded(method, &hex)
     }
 
     /// Returns the first transaction of a block that should exist.

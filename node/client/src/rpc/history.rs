@@ -1,11 +1,10 @@
 //! Calls about the transactions of addresses.
 
 use super::client::{Answer, Call};
-use super::{Client, Each, Refusal, RpcFailure, View};
+use super::{Client, Each, History, Refusal, RpcFailure, View};
 use serde::Deserialize;
 use serde_json::json;
-use std::collections::BTreeSet;
-use timecoin_api::{History, Position};
+use timecoin_api::Position;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
@@ -13,9 +12,14 @@ pub(super) const HISTORY: &str = "getaddresshistory";
 /// Maximum number of addresses in one call.
 const ADDRESSES_PER_CALL: usize = 100;
 /// Length of the prefixes by which `getactivity` names addresses, in bytes.
-pub(crate) const ADDRESS_PREFIX_BYTES: usize = 4;
+const PREFIX_BYTES: usize = 4;
 /// Maximum number of prefixes that a node lists.
 const PREFIXES_MAX: usize = 200_000;
+
+/// Returns the number by which `getactivity` names the owner that begins with these bytes.
+pub(crate) fn prefix(owner: &[u8]) -> u64 {
+    u32::from_be_bytes(owner.first_chunk::<PREFIX_BYTES>().copied().unwrap_or_default()).into()
+}
 
 /// The last block of the state that an answer was read from.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -94,13 +98,9 @@ impl PageRequest<'_> {
 }
 
 impl Client {
-    /// Returns the prefixes of all addresses with a transaction in the pool, or from the block `from` on. Returns `None`
+    /// Returns the sorted [`prefix`] of all addresses with a transaction in the pool, or from the block `from` on. Returns `None`
     /// if there are over `limit`, or the node cannot tell, like those up to 0.5.0.
-    pub(crate) async fn activity(
-        &self,
-        from: u64,
-        limit: usize,
-    ) -> Result<Option<(View, Tip, BTreeSet<[u8; ADDRESS_PREFIX_BYTES]>)>, RpcFailure> {
+    pub(crate) async fn activity(&self, from: u64, limit: usize) -> Result<Option<(View, Tip, Vec<u64>)>, RpcFailure> {
         let (view, mut answers) = match self.batch(vec![("getactivity", json!([from, limit.min(PREFIXES_MAX)]))]).await
         {
             // A gateway may let only the methods pass that it knows.
@@ -108,8 +108,9 @@ impl Client {
             answers => answers?,
         };
         Ok(answers.pop().filter(|answer| answer.field("complete") == Some(true)).and_then(|answer| {
-            let mut prefixes = BTreeSet::new();
-            prefixes.extend(hex::decode(answer.field::<String>("prefixes")?).ok()?.as_chunks().0);
+            let bytes = hex::decode(answer.field::<String>("prefixes")?).ok()?;
+            let mut prefixes: Vec<u64> = bytes.chunks(PREFIX_BYTES).map(prefix).collect();
+            prefixes.sort_unstable();
             Some((view, answer.field("tip")?, prefixes))
         }))
     }

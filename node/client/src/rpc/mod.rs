@@ -6,8 +6,9 @@
 //! | file | job |
 //! |---|---|
 //! | `failure`, `refusal` | errors, and the kinds of refusals that callers tell apart |
+//! | `answers` | the fields that are read |
 //! | `client/` | the transport: failover, rate limits, batches, and repeats for nodes that lag |
-//! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators`, `slashed` | the calls |
+//! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators` | the calls |
 //!
 //! # Invariants
 //!
@@ -15,6 +16,7 @@
 //! - No dialect is remembered, since a gateway may send the next call to another version. Each call begins with the
 //!   newest form, and falls back when that is refused.
 
+mod answers;
 mod blocks;
 mod client;
 mod failure;
@@ -22,17 +24,17 @@ mod history;
 mod money;
 mod refusal;
 mod sending;
-mod slashed;
 mod transactions;
 mod validators;
 
+pub(crate) use answers::{ChainInfo, History, HistoryEntry, ListedOutput};
 pub(crate) use blocks::CommittedHeader;
 pub use client::Client;
 pub(crate) use client::{Backoff, LAG_WAIT, View};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use client::{CALL_TIMEOUT, UNCHECKED};
 pub use failure::{Rejection, RpcFailure};
-pub(crate) use history::{ADDRESS_PREFIX_BYTES, Dialect, PageRequest, Tip};
+pub(crate) use history::{Dialect, PageRequest, Tip, prefix};
 pub(crate) use refusal::Refusal;
 pub(crate) use sending::{Obstacle, Sent};
 pub(crate) use transactions::Presence;

@@ -1,11 +1,11 @@
 //! Calls about the money of addresses, and about fees.
 
 use super::history::HISTORY;
-use super::{Client, RpcFailure, View};
+use super::{Client, Each, History, ListedOutput, RpcFailure, View};
 use crate::account::Unspent;
 use crate::balance::{Balance, GAP, Survey};
 use serde_json::json;
-use timecoin_api::{self as api, BalanceSum, History, PoolInfo};
+use timecoin_api::{self as api, BalanceSum, PoolInfo};
 use timecoin_protocol::transaction::Input;
 
 const UNSPENT: &str = "listunspent";
@@ -34,7 +34,7 @@ impl Client {
     ) -> Result<Vec<Unspent>, RpcFailure> {
         let after = after
             .map(|Input { outpoint, amount }| json!({"txid": outpoint.txid, "vout": outpoint.index, "amount": amount}));
-        let page: Vec<api::Unspent> = self.ask(UNSPENT, json!([address, {"limit": limit, "after": after}])).await?;
+        let page: Vec<ListedOutput> = self.ask(UNSPENT, json!([address, {"limit": limit, "after": after}])).await?;
         page.into_iter()
             .map(|entry| Unspent::of(entry).ok_or(RpcFailure::Answer { method: UNSPENT, what: "a lock" }))
             .collect()
@@ -45,12 +45,15 @@ impl Client {
         &self,
         addresses: &[String],
         limit: usize,
-    ) -> Result<(View, super::Each<Vec<api::Unspent>>, u64), RpcFailure> {
+    ) -> Result<(View, Each<Vec<ListedOutput>>, u64), RpcFailure> {
         let mut calls = Vec::from_iter(addresses.iter().map(|address| (UNSPENT, json!([address, {"limit": limit}]))));
         calls.push((POOL, json!([])));
         let (view, mut answers) = self.batch(calls).await?;
-        let pool: PoolInfo = answers.pop().ok_or(RpcFailure::Answer { method: POOL, what: "the fee rate" })?.parse()?;
-        Ok((view, answers.into_iter().map(|answer| answer.parse()).collect(), pool.fees.minfee_per_byte.units()))
+        let fee_rate = answers
+            .pop()
+            .ok_or(RpcFailure::Answer { method: POOL, what: "the fee rate" })?
+            .into_field("minfee_per_byte")?;
+        Ok((view, answers.into_iter().map(|answer| answer.parse()).collect(), fee_rate))
     }
 
     /// Returns the money of many addresses. `check` sees the node's state first, and can refuse it.

@@ -7,7 +7,6 @@ use crate::text::printable;
 use crate::wallet::fee_limit;
 use serde_json::{Value, json};
 use std::time::Duration;
-use timecoin_api::FinalityWithReceipt;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
@@ -97,23 +96,25 @@ impl Client {
         let hex = hex::encode(encode(transaction));
         let ceiling = raised_ceiling(transaction, max_fee);
         let is_refused = |answer: &Result<_, RpcFailure>, refusal| answer.as_ref().is_err_and(|why| why.is(refusal));
-        let mut answer = self.ask(method, json!([hex, wait.as_millis(), ceiling, null, true])).await;
+        let mut answer = self.call(method, json!([hex, wait.as_millis(), ceiling, null, true])).await;
         // Nodes up to 0.4.0 have no short receipts.
         if is_refused(&answer, Refusal::BadParameter) {
-            answer = self.ask(method, json!([hex, wait.as_millis(), ceiling])).await;
+            answer = self.call(method, json!([hex, wait.as_millis(), ceiling])).await;
         }
         // Nodes up to 0.2.0 need two calls.
         if is_refused(&answer, Refusal::UnknownMethod) {
             self.submit(transaction, max_fee).await?;
             *was_accepted = true;
-            answer = self.ask(AWAITED_FINALITY, json!([transaction.txid(), wait.as_millis(), true])).await;
+            answer = self.call(AWAITED_FINALITY, json!([transaction.txid(), wait.as_millis(), true])).await;
         }
         *was_accepted |= answer.is_ok() || is_refused(&answer, Refusal::Timeout { is_admitted: true });
-        let FinalityWithReceipt { finality, receipt, .. } = answer?;
-        if let Some(text) = &finality.status.reason_text {
-            return Err(Obstacle::verdict(printable(text), &json!(finality.status)));
+        let status = answer?;
+        let text = |name| status.get(name).and_then(Value::as_str);
+        if let Some(reason) = text("reason_text") {
+            return Err(Obstacle::verdict(printable(reason), &status));
         }
-        Ok(Sent::Final { receipt: receipt.flatten().unwrap_or_default(), finality_ms: finality.times.finality_ms })
+        let finality_ms = status.get("finality_ms").and_then(Value::as_u64);
+        Ok(Sent::Final { receipt: text("receipt").unwrap_or_default().to_owned(), finality_ms })
     }
 
     /// Returns the node's main reason why a payment is not final: a word for programs, and a text with the remedy.

@@ -32,7 +32,7 @@ fn transaction(answer: Answer) -> Result<Transaction, RpcFailure> {
 }
 
 fn receipt(answer: Answer) -> Result<String, RpcFailure> {
-    Ok(answer.parse::<api::Receipt>()?.receipt)
+    answer.into_field("receipt")
 }
 
 /// Corrects nodes up to 0.4.0, which let a payment conflict with itself if it is sent again after its block was pruned.

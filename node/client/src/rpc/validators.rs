@@ -3,6 +3,7 @@
 use super::{Client, Refusal, RpcFailure};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use timecoin_api::SlashedStake;
 #[cfg(not(target_family = "wasm"))]
 use timecoin_api::{ConsensusInfo, ListedMasternode, NetworkInfo, Peer};
 use timecoin_protocol::keys::PublicKey;
@@ -18,6 +19,15 @@ pub(crate) struct Offender {
 }
 
 impl Client {
+    /// Returns all slashings, or `None` if the node refuses. Nodes up to 0.5.0 do, and so may a gateway that allows only
+    /// their methods.
+    pub(crate) async fn slashed_stake(&self) -> Result<Option<SlashedStake>, RpcFailure> {
+        match self.ask("getslashedstake", json!([])).await {
+            Err(RpcFailure::Refused(_)) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
     /// Returns the slashed and the accused keys. Nodes up to 0.5.0 name only those that they still list as validators.
     pub(crate) async fn offenders(&self) -> Result<Vec<Offender>, RpcFailure> {
         let listed: Vec<Value> = match self.ask("listoffenders", json!([])).await {

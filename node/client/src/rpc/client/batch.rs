@@ -2,12 +2,11 @@
 
 use super::{Client, THROTTLE_PAUSE, outcome, request};
 use crate::host::Stopwatch;
-use crate::rpc::Refusal;
+use crate::rpc::{ChainInfo, Refusal};
 use crate::{Error, Rejection, RpcFailure};
 use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use timecoin_api::ChainInfo;
 
 /// Maximum number of calls in one request, besides `getblockchaininfo`. Public endpoints take 100.
 const BATCH_CALLS_MAX: usize = 99;
@@ -36,6 +35,11 @@ impl Answer {
     /// Returns one field of the result, if it is there and well-formed.
     pub(crate) fn field<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         crate::json::read(self.result.as_ref().ok()?.get(name)?)
+    }
+
+    /// Returns the only field of the result that is needed.
+    pub(crate) fn into_field<T: DeserializeOwned>(self, name: &'static str) -> Result<T, RpcFailure> {
+        self.result?.get(name).and_then(crate::json::read).ok_or(RpcFailure::Answer { method: self.method, what: name })
     }
 
     pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<T, RpcFailure> {
