@@ -88,3 +88,18 @@ impl<'de> Deserialize<'de> for Address {
         String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
+
+/// A sorted list of owners, for many look-ups.
+pub(crate) struct OwnerSet(Vec<Owner>);
+
+impl OwnerSet {
+    pub(crate) fn of(owners: &[Owner]) -> Self {
+        let mut sorted = owners.to_vec();
+        sorted.sort();
+        Self(sorted)
+    }
+
+    pub(crate) fn contains(&self, owner: &Owner) -> bool {
+        self.0.binary_search(owner).is_ok()
+    }
+}

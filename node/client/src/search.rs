@@ -6,6 +6,7 @@
 //! blocks has answered. Until then, balances and watchers cover every address, which the [cache](crate::funded) makes
 //! cheap.
 
+use crate::address::OwnerSet;
 use crate::balance::{ADDRESSES_MAX, GAP, Survey};
 use crate::funded::Recheck;
 use crate::host::{Host, lock};
@@ -66,10 +67,9 @@ impl Chain {
 
     /// Returns whether a wallet has money in the genesis. After a relaunch, no node has the blocks that led there.
     fn predates_chain(&self, owners: &[Owner]) -> bool {
-        let mut sorted = owners.to_vec();
-        sorted.sort();
+        let own = OwnerSet::of(owners);
         self.network().kind != NetworkKind::Devnet
-            && self.genesis().outputs.iter().any(|output| sorted.binary_search(output.lock.owner()).is_ok())
+            && self.genesis().outputs.iter().any(|output| own.contains(output.lock.owner()))
     }
 }
 

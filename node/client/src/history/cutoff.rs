@@ -12,7 +12,6 @@ use crate::order::digest;
 use crate::{Chain, Error};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::Owner;
@@ -62,13 +61,20 @@ impl Cutoff {
 pub(crate) struct Cutoffs {
     /// The directory that keeps them for later processes and tabs.
     pub(crate) directory: Option<PathBuf>,
-    memory: Arc<Mutex<BTreeMap<String, Cutoff>>>,
+    /// The cutoffs with their names, sorted by those.
+    memory: Arc<Mutex<Vec<(String, Cutoff)>>>,
 }
 
 impl Cutoffs {
-    fn memory(&self) -> MutexGuard<'_, BTreeMap<String, Cutoff>> {
+    fn memory(&self) -> MutexGuard<'_, Vec<(String, Cutoff)>> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the cutoff of a name in a sorted list, or else the place where it belongs.
+fn find(sorted: &[(String, Cutoff)], name: &str) -> Result<Cutoff, usize> {
+    let at = sorted.binary_search_by(|(other, _)| other.as_str().cmp(name))?;
+    sorted.get(at).map(|(_, cutoff)| cutoff.clone()).ok_or(at)
 }
 
 impl Chain {
@@ -117,13 +123,16 @@ impl Chain {
         }
         let mut memory = self.cutoffs.memory();
         if memory.len() >= REMEMBERED_MAX {
-            memory.pop_first();
+            memory.remove(0);
         }
-        memory.entry(name).or_insert(cutoff).clone()
+        find(&memory, &name).unwrap_or_else(|at| {
+            memory.insert(at, (name, cutoff.clone()));
+            cutoff
+        })
     }
 
     async fn known_cutoff(&self, name: &str) -> Option<Cutoff> {
-        let remembered = self.cutoffs.memory().get(name).cloned();
+        let remembered = find(&self.cutoffs.memory(), name).ok();
         if remembered.is_some() {
             return remembered;
         }

@@ -6,6 +6,8 @@
 //! all testnets.
 
 use bip39::{Language, Mnemonic};
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha512;
 use std::fmt;
 use std::sync::OnceLock;
 use timecoin_protocol::address::NetworkKind;
@@ -129,13 +131,30 @@ impl Phrase {
     #[must_use]
     pub fn keys(&self, network: NetworkKind, account: u32, indices: std::ops::Range<u32>) -> Vec<SecretKey> {
         let seed = self.seed.get_or_init(|| Zeroizing::new(self.words.to_seed_normalized("")));
-        indices
-            .map(|index| {
-                let path = [PURPOSE, coin_type(network), account, CHAIN, index];
-                let key = Zeroizing::new(slip10_ed25519::derive_ed25519_private_key(seed.as_slice(), &path));
-                SecretKey::from_seed(&key)
-            })
-            .collect()
+        let master = ExtendedKey::new(b"ed25519 seed", &[seed.as_slice()]);
+        // All addresses have this parent, so each costs one HMAC instead of six.
+        let parent = [PURPOSE, coin_type(network), account, CHAIN].iter().fold(master, |key, index| key.child(*index));
+        indices.map(|index| SecretKey::from_seed(&parent.child(index).0[0])).collect()
+    }
+}
+
+/// A secret key of SLIP-0010, and its chain code.
+struct ExtendedKey(Zeroizing<[[u8; 32]; 2]>);
+
+impl ExtendedKey {
+    fn new(key: &[u8], message: &[&[u8]]) -> Self {
+        #[expect(clippy::expect_used, reason = "it cannot fail")]
+        let mut mac = Hmac::<Sha512>::new_from_slice(key).expect("HMAC takes keys of any length");
+        message.iter().for_each(|part| mac.update(part));
+        let mut halves = Zeroizing::new([[0; 32]; 2]);
+        halves.as_flattened_mut().copy_from_slice(&mac.finalize().into_bytes());
+        Self(halves)
+    }
+
+    fn child(&self, index: u32) -> Self {
+        const HARDENED: u32 = 1 << 31;
+        let [secret, chain_code] = &*self.0;
+        Self::new(chain_code, &[&[0], secret, &(HARDENED | index).to_be_bytes()])
     }
 }
 

@@ -136,7 +136,8 @@ impl Progress {
             self.from = height;
             let before = self.in_segments.len();
             for handled in [&mut self.reported, &mut self.in_segments] {
-                handled.retain(|_, at| at.is_none_or(|at| at >= height));
+                let all = std::mem::take(handled);
+                handled.extend(all.into_iter().filter(|(_, at)| at.is_none_or(|at| at >= height)));
             }
             self.needs_compaction |= self.in_segments.len() < before;
         }

@@ -4,11 +4,12 @@ use super::backlog::Backlog;
 use super::delivery::Delivery;
 use super::progress::{Coverage, Progress};
 use super::{Declined, Incoming, Watcher};
+use crate::address::OwnerSet;
 use crate::funded::FEW_ADDRESSES;
 use crate::history::{Entry, Extent, Kind, Listing, Query, classify, payers};
 use crate::wallet::format_time;
 use crate::{Chain, Error};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::TransactionBody;
@@ -35,7 +36,7 @@ struct Arrivals {
 }
 
 impl Arrivals {
-    fn of(body: &TransactionBody, own: &BTreeSet<Owner>) -> Self {
+    fn of(body: &TransactionBody, own: &OwnerSet) -> Self {
         let is_internal = body.signers.iter().any(|signer| own.contains(&signer.into()));
         let mut found = Self { is_internal, ..Self::default() };
         for (kind, output) in classify(body, &|owner| own.contains(owner), is_internal) {
@@ -106,7 +107,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
     pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Pass, Error> {
         let (chain, host) = (self.chain, self.chain.host());
-        let own: BTreeSet<Owner> = owners.iter().copied().collect();
+        let own = OwnerSet::of(owners);
         self.cover(owners, &own).await?;
         let mut listing = self.list_new(owners, is_thorough).await?;
         let saved_from = self.progress.from;
@@ -146,7 +147,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     }
 
     /// Reports the payments to addresses that have joined the wallet, in blocks that have been passed.
-    async fn cover(&mut self, owners: &[Owner], own: &BTreeSet<Owner>) -> Result<(), Error> {
+    async fn cover(&mut self, owners: &[Owner], own: &OwnerSet) -> Result<(), Error> {
         let Some(Coverage { addresses, start }) = self.progress.wallet else { return Ok(()) };
         if addresses == owners.len() {
             return Ok(());
@@ -165,7 +166,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             if listing.view.info.blocks.0.saturating_add(1) < self.progress.from {
                 return Err(listing.view.behind());
             }
-            let new = new.iter().copied().collect();
+            let new = OwnerSet::of(new);
             let mut backlog = self.backlog(&listing, |entry| self.has_passed(entry));
             for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
                 if self.has_passed(entry) {
@@ -194,8 +195,8 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         &mut self,
         backlog: &mut Backlog,
         entry: &Entry,
-        own: &BTreeSet<Owner>,
-        wanted: &BTreeSet<Owner>,
+        own: &OwnerSet,
+        wanted: &OwnerSet,
         from: u64,
     ) -> Result<(bool, Option<u64>), Error> {
         let (chain, txid) = (self.chain, entry.txid);
@@ -276,7 +277,7 @@ mod tests {
                 memo: Vec::new(),
                 signers: signers.iter().map(|number| key(1, *number).public()).collect(),
             };
-            let Arrivals { sums, is_internal, .. } = Arrivals::of(&body, &[owner(1), owner(2)].into());
+            let Arrivals { sums, is_internal, .. } = Arrivals::of(&body, &OwnerSet::of(&[owner(1), owner(2)]));
             assert_eq!(sums, expected.iter().map(|to| (owner(*to), Amount(5))).collect(), "{signers:?} {payees:?}");
             assert_eq!(is_internal, signers != [9]);
         }

@@ -4,7 +4,7 @@ use super::{Client, THROTTLE_PAUSE, outcome, request};
 use crate::host::Stopwatch;
 use crate::rpc::{ChainInfo, Refusal};
 use crate::{Error, Rejection, RpcFailure};
-use futures::future::try_join_all;
+use futures::future::try_join4;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -106,11 +106,14 @@ impl Client {
         }
         let (mut views, mut answers) = (Vec::new(), Vec::new());
         for group in parts.chunks(REQUESTS_MAX) {
-            let mut requests = Vec::new();
-            for part in group {
-                requests.push(self.ask_part(part));
-            }
-            for (view, more) in try_join_all(requests).await? {
+            let ask = |at: usize| async move {
+                match group.get(at) {
+                    Some(part) => Box::pin(self.ask_part(part)).await,
+                    None => Ok(Default::default()),
+                }
+            };
+            let results: [_; REQUESTS_MAX] = try_join4(ask(0), ask(1), ask(2), ask(3)).await?.into();
+            for (view, more) in results {
                 views.extend(view);
                 answers.extend(more);
             }
