@@ -74,7 +74,7 @@ pub async fn run(world: &World) {
     world.state().is_calm = true;
     world.sleep_ms(2 * LAG_MS_MAX).await;
     let all_reported = async {
-        while reported != expected {
+        while *reported.borrow() != *expected.borrow() {
             world.sleep_ms(500).await;
         }
     };

@@ -134,7 +134,7 @@ impl Phrase {
         let master = ExtendedKey::new(b"ed25519 seed", &[seed.as_slice()]);
         // All addresses have this parent, so each costs one HMAC instead of six.
         let parent = [PURPOSE, coin_type(network), account, CHAIN].iter().fold(master, |key, index| key.child(*index));
-        indices.map(|index| SecretKey::from_seed(&parent.child(index).0[0])).collect()
+        indices.map(|index| parent.child(index).secret()).collect()
     }
 }
 
@@ -149,6 +149,11 @@ impl ExtendedKey {
         let mut halves = Zeroizing::new([[0; 32]; 2]);
         halves.as_flattened_mut().copy_from_slice(&mac.finalize().into_bytes());
         Self(halves)
+    }
+
+    fn secret(&self) -> SecretKey {
+        let [secret, _] = &*self.0;
+        SecretKey::from_seed(secret)
     }
 
     fn child(&self, index: u32) -> Self {
