@@ -41,11 +41,13 @@ impl Chain {
             let may_complete =
                 counter.0.is_some() && searched < extent.min(owners.len()) && !self.predates_chain(&owners);
             let is_archive = |view: &View| view.info.first_block.0 <= 1 && self.ensure_recent(view).is_ok();
+            let mut archive = None;
             if may_complete && is_archive(&self.client().prefer(self.client().view().await?, &is_archive).await) {
-                // The cache does not know emptied addresses.
+                // The cache does not know emptied addresses, and the next node may not either.
+                archive = Some(Box::new(self.patient()));
                 recheck = Recheck::All;
             }
-            let survey = self.survey_wallet(counter.cache(), &owners, recheck).await?;
+            let survey = archive.as_deref().unwrap_or(self).survey_wallet(counter.cache(), &owners, recheck).await?;
             used = used.max(survey.used);
             if owners.len() >= wanted && owners.len() < (used + GAP).min(ADDRESSES_MAX) {
                 wanted = 2 * used + GAP;

@@ -95,6 +95,13 @@ impl Chain {
         }
     }
 
+    /// Returns a second connection that leaves the present node only if that fails, and not for its rate limit.
+    pub(crate) fn patient(&self) -> Self {
+        let mut chain = self.duplicate();
+        chain.client.is_patient = true;
+        chain
+    }
+
     pub(crate) fn host(&self) -> &dyn Host {
         self.client.host()
     }

@@ -95,7 +95,7 @@ impl FeeArgs {
         // Programs may read all of standard error as one object, and have `balance`.
         if matches!(result, Err(Error::Build(BuildError::Coins(SelectionError::Insufficient { .. }))))
             && !printer.output.json
-            && let Ok(balance) = wallet.balance().await
+            && let Ok(balance) = wallet.known_balance().await
         {
             locked_money(&balance).iter().for_each(|text| printer.output.warn(text));
         }

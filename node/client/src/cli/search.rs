@@ -108,7 +108,10 @@ impl WalletSource {
             (owners, survey) = chain.search(&counter, file.count(), ADDRESSES_MAX, recheck, &mut derive).await?;
         }
         if !survey.balance.is_empty() {
-            warn_if_unsearched(chain.host(), &file, &counter, known.len(), output).await?;
+            // Otherwise the failure to unlock the keystore was shown.
+            if known.len() > file.count() {
+                warn_if_unsearched(chain.host(), &file, &counter, known.len(), output).await?;
+            }
         } else if let Some(blocks) = survey.view.missing_blocks()
             && survey.spendable.len() < ADDRESSES_MAX
         {
@@ -117,6 +120,15 @@ impl WalletSource {
                  `time-cli balance --search` tries all",
                 survey.spendable.len()
             ));
+        }
+        if survey.height.is_none()
+            && survey.spendable.len() == ADDRESSES_MAX
+            && counter.searched(chain.host()).await? < ADDRESSES_MAX
+        {
+            output.note(
+                "this wallet may be a restored one, so it covers all 10,000 addresses. That is slow at a node of \
+                 version 0.5.0 or older; use a newer one",
+            );
         }
         Ok(Found { chain, owners, survey })
     }

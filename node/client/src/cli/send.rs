@@ -66,7 +66,7 @@ impl SendArgs {
     async fn remainder(&self, wallet: &Wallet) -> Result<Option<String>, Error> {
         let draft = self.fee.unsigned.as_deref().map(read_draft).transpose()?;
         let drafted = draft.and_then(|draft| draft.transactions().first()?.body.input_sum()).unwrap_or_default();
-        let balance = wallet.balance().await?;
+        let balance = wallet.known_balance().await?;
         let parts = [
             (balance.spendable.saturating_sub(drafted.units()), "spendable"),
             (balance.pending, "pending"),

@@ -237,7 +237,8 @@ impl WalletSource {
     /// Unlocks the wallet for a payment that may have an id.
     pub async fn open_for(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
         let wallet = self.unlock_for(id, node, output).await;
-        if wallet.is_err() {
+        // Without an id, the payment may be that of another order, which would mislead a program.
+        if wallet.is_err() && (id.is_some() || !output.json) {
             for txid in self.live_attempts(id, node, output).await.unwrap_or_default() {
                 output.warn(&format!("the earlier payment {txid} is unfinished, and may still become final"));
             }

@@ -7,6 +7,7 @@ use super::source::{Connected, Keys, WalletSource};
 use super::state::counter;
 use super::wallet_file::{owners_of, recognize_created};
 use crate::Error;
+use crate::balance::ADDRESSES_MAX;
 use crate::exit::Exit;
 use crate::text::clean_text;
 use crate::wallet::read_address;
@@ -102,8 +103,16 @@ impl WatchArgs {
             source.find(None, false, node, output).await?;
         } else {
             recognize_created(client.host(), &file, state.as_ref()).await?;
-            warn_if_unsearched(client.host(), &file, &counter, file.known_owners(state.as_ref())?.len(), output)
-                .await?;
+            let known = file.known_owners(state.as_ref())?.len();
+            warn_if_unsearched(client.host(), &file, &counter, known, output).await?;
+            // A complete search lets the watcher follow fewer addresses. It works without one too, so a failure is
+            // ignored, and --genesis must not move the wallet. A start at the next block must not wait for it.
+            let has_first_block = self.from.is_some() || self.progress.exists();
+            if has_first_block && known == ADDRESSES_MAX && counter.searched(client.host()).await? < known {
+                let mut node = node.clone();
+                node.genesis = None;
+                let _ = source.find(None, false, &node, output).await;
+            }
         }
         let addresses = LiveAddresses::new(client.clone(), source.file()?, state, home);
         Ok((Watcher::of_wallet(client, Arc::new(addresses.clone()), kind, &self.progress), Some(addresses)))

@@ -25,13 +25,14 @@ use timecoin_protocol::validator::Height;
 const IN_POOL: u64 = u64::MAX;
 
 /// The slashed money that is still in the outputs of some addresses after the last block of a list.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Provision {
-    Units(u64),
-    /// It depends on a block that the node lacks.
-    Unknown,
-    /// The node has not listed the slashings, so none is booked.
-    Unlisted,
+#[derive(Clone, Copy, Default)]
+pub(super) struct Provision {
+    pub(super) units: u64,
+    /// Whether the node has not listed the slashings, so that none is booked.
+    pub(super) is_unlisted: bool,
+    /// The last transaction that may have spent slashed stake from a block that the node lacks. Its fee then includes
+    /// the burn, and earlier balances count that stake in full.
+    pub(super) doubtful: Option<Txid>,
 }
 
 /// An own bond or unbonding output whose validator was slashed.
@@ -59,8 +60,8 @@ struct Stakes<'a> {
     owners: &'a [Owner],
     slashings: Vec<Slashing>,
     found: Vec<Stake>,
-    /// Transactions that may have spent slashed stake from a block that the node lacks, with their heights.
-    doubtful: Vec<(Txid, u64)>,
+    /// As [`Provision::doubtful`].
+    doubtful: Option<Txid>,
 }
 
 const fn penalty(amount: Amount) -> u64 {
@@ -111,15 +112,15 @@ impl Chain {
     ) -> Result<Provision, Error> {
         let is_large = |entry: &Entry| may_be_stake(entry.spent) || entry.may_get_stake();
         if !may_be_stake(money) && !entries.iter().any(is_large) {
-            return Ok(Provision::Units(0));
+            return Ok(Provision::default());
         }
         let tip = listing.view.info.blocks.0;
         let Some(SlashedStake { height, mut slashings, .. }) = self.slashed_stake(listing).await? else {
-            return Ok(Provision::Unlisted);
+            return Ok(Provision { is_unlisted: true, ..Provision::default() });
         };
         slashings.retain(|slashing| slashing.height.0 <= tip);
         if slashings.is_empty() {
-            return Ok(Provision::Units(0));
+            return Ok(Provision::default());
         }
         // Stake that was spent between the two answers is in neither of them.
         let mut later = Vec::new();
@@ -135,10 +136,8 @@ impl Chain {
         *entries = std::mem::take(entries).into_iter().flat_map(|entry| stakes.correct(entry)).collect();
         stakes.add_losses(entries, first, query.extent.since_ms, until_ms).await?;
         entries.truncate(query.extent.count);
-        if stakes.doubtful.iter().any(|(_, height)| *height > tip) {
-            return Ok(Provision::Unknown);
-        }
-        Ok(Provision::Units(total(stakes.found.iter().filter(|stake| stake.is_unspent_after(tip)))))
+        let units = total(stakes.found.iter().filter(|stake| stake.is_unspent_after(tip)));
+        Ok(Provision { units, is_unlisted: false, doubtful: stakes.doubtful })
     }
 
     /// Asks a node that has reached the last block of a list. One that lags could miss a slashing.
@@ -169,7 +168,7 @@ impl<'a> Stakes<'a> {
                 spender: None,
             }));
         }
-        Self { chain, owners, slashings, found, doubtful: Vec::new() }
+        Self { chain, owners, slashings, found, doubtful: None }
     }
 
     /// Returns the height at which the validator of a lock was slashed.
@@ -247,7 +246,7 @@ impl<'a> Stakes<'a> {
             };
             let made = known.iter().find(|maker| maker.txid == at.txid).map_or(0, |maker| height_of(maker));
             match output {
-                Err(Error::Rpc(RpcFailure::Refused(_))) => self.doubtful.push((entry.txid, height_of(entry))),
+                Err(Error::Rpc(RpcFailure::Refused(_))) => self.doubtful = Some(entry.txid),
                 output => self.add(at, output?, made, spender),
             }
         }
@@ -265,7 +264,6 @@ impl<'a> Stakes<'a> {
         let burned = total(spent(false));
         let booking = &mut entry.booking;
         match booking.fee.checked_sub(burned) {
-            _ if self.doubtful.contains(&(txid, height)) => (booking.amount, booking.fee) = (None, 0),
             Some(fee) => booking.fee = fee,
             // The amount includes a fee that is shared with others.
             None => booking.amount = booking.amount.and_then(|amount| amount.checked_add_unsigned(burned)),

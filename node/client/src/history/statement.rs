@@ -5,10 +5,10 @@
 //!
 //! A statement is whole, or says what it lacks. Before one with a lack is accepted, all other nodes are asked.
 
-use super::slashing::Provision;
 use super::{Entry, Extent, Listing, Query, date, sum};
 use crate::{Chain, Error};
 use timecoin_protocol::address::Owner;
+use timecoin_protocol::hash::Txid;
 
 /// Number of tries to list the payments at a node up to 0.4.0 while the balance stands still.
 const QUIET_TRIES: usize = 3;
@@ -28,6 +28,8 @@ pub(crate) struct Statement {
     pub(crate) lacks_figures: bool,
     /// Whether the addresses may have had stake, and the node has not said what was slashed.
     pub(crate) lacks_slashings: bool,
+    /// The last transaction whose fee may include a burn, since the node lacks the block of its coins.
+    pub(crate) doubtful_fee: Option<Txid>,
 }
 
 impl Statement {
@@ -37,10 +39,17 @@ impl Statement {
             |first| format!("this node lacks blocks below {first}; ask an archive node for all older payments");
         let slashings = "this node does not list slashed stake. If these addresses had any, the loss is missing or shown \
             as a fee; ask a current node of a version after 0.5.0";
+        let burn = |txid| {
+            format!(
+                "{txid} may have spent slashed stake from a block that this node lacks. If so, that loss is in its fee, \
+                 and earlier balances are too high by it; ask an archive node"
+            )
+        };
         let lacks = [
             self.missing_below.map(blocks),
             self.lacks_figures.then(|| self.why_no_figures().to_owned()),
             self.lacks_slashings.then(|| slashings.to_owned()),
+            self.doubtful_fee.map(burn),
         ];
         lacks.into_iter().flatten().collect()
     }
@@ -89,8 +98,14 @@ impl Chain {
     ) -> Result<T, Error> {
         let client = self.client();
         let defects = |result: &T| {
-            let Statement { listing, missing_below, lacks_figures, lacks_slashings, .. } = statement(result);
-            (self.ensure_recent(&listing.view).is_err(), *missing_below, *lacks_figures, *lacks_slashings)
+            let Statement { listing, missing_below, lacks_figures, lacks_slashings, doubtful_fee, .. } =
+                statement(result);
+            (
+                self.ensure_recent(&listing.view).is_err(),
+                *missing_below,
+                *lacks_figures,
+                *lacks_slashings || doubtful_fee.is_some(),
+            )
         };
         let turn_to = |node| {
             while client.node() != node {
@@ -123,7 +138,8 @@ impl Chain {
         Ok(Statement {
             missing_below: self.missing_below(&listing, &entries, query.extent).await,
             lacks_figures: entries.iter().any(|entry| entry.is_final() && entry.booking.amount.is_none()),
-            lacks_slashings: provision == Provision::Unlisted,
+            lacks_slashings: provision.is_unlisted,
+            doubtful_fee: provision.doubtful,
             entries,
             opening: None,
             listing,
@@ -172,9 +188,8 @@ impl Chain {
         let query = if matches!(anchor, Anchor::Genesis) { Query { extent: Extent::ALL, ..query } } else { query };
         let provision = Box::pin(self.book_slashings(&mut entries, &listing, query, until_ms, units)).await?;
         // The node's total counts slashed outputs in full.
-        let units = match (anchor, provision) {
-            (Anchor::LastBlock, Provision::Units(slashed)) => units.and_then(|units| units.checked_sub(slashed)),
-            (Anchor::LastBlock, Provision::Unknown) => None,
+        let units = match anchor {
+            Anchor::LastBlock => units.and_then(|units| units.checked_sub(provision.units)),
             _ => units,
         };
         // Older entries lie before a gap, so their balances are unknown.
@@ -201,7 +216,8 @@ impl Chain {
         Ok(Statement {
             missing_below: self.missing_below(&listing, &entries, query.extent).await,
             lacks_figures: lacks_balance || opening.is_none(),
-            lacks_slashings: provision == Provision::Unlisted,
+            lacks_slashings: provision.is_unlisted,
+            doubtful_fee: provision.doubtful,
             entries,
             opening,
             listing,

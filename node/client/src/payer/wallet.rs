@@ -232,6 +232,12 @@ impl Wallet {
         self.chain.stated_balance(&self.search().await?.1)
     }
 
+    /// Returns the money at the addresses that earlier searches have found.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn known_balance(&self) -> Result<Balance, Error> {
+        Ok(self.chain.survey_wallet(self.counter.cache(), &self.known_owners().await?, Recheck::Funded).await?.balance)
+    }
+
     /// Returns all coins that the wallet can spend, according to a node.
     ///
     /// # Errors

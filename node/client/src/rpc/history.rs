@@ -103,8 +103,7 @@ impl Client {
     pub(crate) async fn activity(&self, from: u64, limit: usize) -> Result<Option<(View, Tip, Vec<u64>)>, RpcFailure> {
         let (view, mut answers) = match self.batch(vec![("getactivity", json!([from, limit.min(PREFIXES_MAX)]))]).await
         {
-            // A gateway may let only the methods pass that it knows.
-            Err(RpcFailure::Forbidden { .. }) => return Ok(None),
+            Err(failure) if failure.may_lack_method() => return Ok(None),
             answers => answers?,
         };
         Ok(answers.pop().filter(|answer| answer.field("complete") == Some(true)).and_then(|answer| {

@@ -77,6 +77,19 @@ impl Rejection {
 }
 
 impl RpcFailure {
+    /// Returns whether a method may be too new for the node, or for a gateway that lets only known methods pass. Such a
+    /// gateway may answer with any error. The released variants hold an HTTP status only in their text.
+    pub(super) fn may_lack_method(&self) -> bool {
+        match self {
+            Self::Refused(rejection) => !matches!(rejection.refusal(), Refusal::RateLimited { .. }),
+            Self::Forbidden { .. } => true,
+            Self::Unreachable { why, .. } => ["400", "404", "405", "500", "501"]
+                .iter()
+                .any(|status| why.ends_with(&format!("(HTTP status {status})"))),
+            _ => false,
+        }
+    }
+
     /// Returns whether a node has refused the call for this reason.
     pub(crate) fn is(&self, refusal: Refusal) -> bool {
         matches!(self, Self::Refused(rejection) if rejection.refusal() == refusal)

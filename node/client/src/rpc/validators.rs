@@ -1,6 +1,6 @@
 //! Calls about validators and peers.
 
-use super::{Client, Refusal, RpcFailure};
+use super::{Client, RpcFailure};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use timecoin_api::SlashedStake;
@@ -23,7 +23,7 @@ impl Client {
     /// their methods.
     pub(crate) async fn slashed_stake(&self) -> Result<Option<SlashedStake>, RpcFailure> {
         match self.ask("getslashedstake", json!([])).await {
-            Err(RpcFailure::Refused(_)) => Ok(None),
+            Err(failure) if failure.may_lack_method() => Ok(None),
             answer => answer.map(Some),
         }
     }
@@ -31,7 +31,7 @@ impl Client {
     /// Returns the slashed and the accused keys. Nodes up to 0.5.0 name only those that they still list as validators.
     pub(crate) async fn offenders(&self) -> Result<Vec<Offender>, RpcFailure> {
         let listed: Vec<Value> = match self.ask("listoffenders", json!([])).await {
-            Err(failure) if failure.is(Refusal::UnknownMethod) => self.ask(VALIDATORS, json!([])).await?,
+            Err(failure) if failure.may_lack_method() => self.ask(VALIDATORS, json!([])).await?,
             answer => return answer,
         };
         let offender = |entry: &Value| {

@@ -115,7 +115,7 @@ fn a_height_from_another_node_makes_the_watcher_skip_payments() {
     REMOVED.set(Some(Safeguard::OwnTip));
     let skips = |seed: &u64| scenario::run(*seed).violation.is_some_and(|text| text.starts_with("the shop has booked"));
     // Few seeds show it, so the search begins at a known one.
-    let seed = (1_861..1_861 + SEEDS_PER_SAFEGUARD).find(skips).expect("no seed loses a payment");
+    let seed = (136..136 + SEEDS_PER_SAFEGUARD).find(skips).expect("no seed loses a payment");
     REMOVED.set(None);
     assert_eq!(scenario::run(seed).violation, None, "seed {seed}");
     eprintln!("seed {seed} loses a payment");

@@ -79,7 +79,9 @@ pub async fn run(world: &World) {
         }
     };
     watch(world, from, &reported, all_reported).await;
-    world.check(reported == expected, || format!("the restored shop has booked {reported:?}, not {expected:?}"));
+    world.check(reported == expected, || {
+        format!("the restored shop has booked {:?}, not {:?}", reported.borrow(), expected.borrow())
+    });
     let found = balance(world).await;
     let mut state = world.state();
     let coins = (0..=customers).flat_map(|address| state.ledger.coins_of(own(address), IN_POOL));

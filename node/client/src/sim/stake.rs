@@ -156,7 +156,9 @@ fn worth(ledger: &Ledger, height: u64) -> u64 {
 
 /// Walks back through the blocks of an export, as far as it has figures.
 fn check_rows(state: &mut State, statement: &Statement, heights: std::ops::Range<u64>) {
-    for height in heights.rev() {
+    // The export has warned of the figures up to this block.
+    let doubtful = statement.doubtful_fee.map(|txid| state.ledger.find(txid).unwrap().height);
+    for height in heights.rev().filter(|height| Some(*height) > doubtful) {
         let mut balance = i128::from(worth(&state.ledger, height));
         for entry in statement.entries.iter().filter(|entry| entry.height == Some(height)) {
             let booking = &entry.booking;

@@ -25,7 +25,7 @@ const BOND: &str = "time-cli bond 2000 --validator-key my-node/validator.key";
 async fn accuse(site: &Site) {
     let genesis = read_genesis(&site.path("genesis.toml")).unwrap().hash();
     let key = read_key(&site.path("my-node/validator.key")).unwrap();
-    accuse_at(&site.address("founder"), genesis, &key).await;
+    accuse_at(site.address("founder"), genesis, &key).await;
 }
 
 /// Gossips two contradicting votes of a key to the node at `peer`.

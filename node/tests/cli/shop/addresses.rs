@@ -1,7 +1,7 @@
 //! Wallets with many addresses: a restored one misses no deposit, and work follows the task.
 
 use crate::shop::net::{Net, RICH, SHOP, TIME, by};
-use crate::shop::proxy::{liar, unknown_method};
+use crate::shop::proxy::{forward, liar, respond, serve, unknown_method};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -68,8 +68,16 @@ fn a_wallet_that_is_restored_at_a_young_node_finds_deposits_to_emptied_addresses
     net.cli(&format!("{young} {} send {} 5", by(RICH), addresses[600])).ok();
     assert_eq!(whole_time(&net, &format!("{restored} balance")), 25);
 
-    // A second node with all blocks completes the search.
-    let both = format!("{restored} --rpc {} --cookie {}", net.url(), net.cookie().display());
+    // A second node with all blocks completes the search, although it limits the wallet's rate.
+    let archive = net.port.address();
+    let sums = AtomicUsize::new(0);
+    let throttling = serve(move |stream, head, request| {
+        if request.to_string().contains("sumbalances") && sums.fetch_add(1, Relaxed) == 0 {
+            return respond(stream, 429, &json!({}));
+        }
+        respond(stream, 200, &forward(archive, head, &request)?)
+    });
+    let both = format!("{restored} --rpc {throttling} --cookie {}", net.cookie().display());
     assert!(net.cli(&format!("{both} history --csv")).ok().out.contains(&first));
     assert!(
         std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap().ends_with("\n901;\nsearched 10000;")
@@ -162,4 +170,43 @@ fn a_wrong_or_damaged_cache_and_an_older_node_cost_no_money() {
     assert_eq!(whole_time(&net, "--keystore shop balance"), 25);
     hide_deposit(4, 25);
     assert_eq!(whole_time(&net, "--keystore shop balance --search"), 35);
+}
+
+#[test]
+fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_no_command() {
+    let net = Net::new();
+    let addresses = shop(&net, 200);
+    net.send(RICH, &addresses[200], "5000");
+    let node = net.port.address();
+    for status in [403, 404, 500] {
+        let gateway = serve(move |stream, head, request| {
+            if ["getactivity", "listoffenders", "getslashedstake"].iter().any(|new| request.to_string().contains(new)) {
+                return respond(stream, status, &json!("not allowed"));
+            }
+            respond(stream, 200, &forward(node, head, &request)?)
+        });
+        for line in ["balance", "history --csv", "bond 1000 --validator-key net/node-1/validator.key"] {
+            net.cli(&format!("--rpc {gateway} --keystore shop {line}")).ok();
+        }
+    }
+}
+
+#[test]
+fn a_watcher_completes_the_search_of_0_5_0_and_an_older_node_is_named_as_slow() {
+    let _permit = heavy();
+    let net = Net::new();
+    let paid = net.send(RICH, &shop(&net, 1)[0], "1");
+    net.cli("--keystore restored wallet import --network devnet --phrase-file words").ok();
+    let older = liar(&net, |call, honest| {
+        let mut answer = honest();
+        if call["method"] == "sumbalances" {
+            answer["result"]["height"].take();
+            answer["result"]["known_from"] = json!(2);
+        }
+        answer
+    });
+    assert!(net.cli(&format!("--keystore restored --rpc {older} balance")).ok().err.contains("use a newer one"));
+    let mut watcher = Process::start(&mut net.command("--keystore restored watch --progress p --from 1 --exec true"));
+    assert_eq!(watcher.line(), Some(format!("{paid} reported")));
+    assert!(std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap().ends_with("searched 10000;"));
 }

@@ -116,12 +116,16 @@ fn a_bond_that_is_withdrawn_to_a_shop_gets_a_notice_and_can_still_be_slashed() {
     assert!(watcher.line().unwrap().contains(&payment));
 
     let (_late, _port, pruned) = net.join_late();
+    let start = next_second();
     slash(&net);
     release(&net, SHOP);
     assert_eq!(kinds(&export(&net, ANN, 300)), ["income", "bond", "withdrawal-to-other"]);
     assert_eq!(kinds(&export(&net, SHOP, 0)), ["withdrawal-from-other", "income", "slashing", "payment"]);
     until("the pruned node admits its doubt", || {
-        let ran = net.cli(&format!("--json history {shop} {pruned}")).ok();
-        ran.err.contains("amounts and balances are unknown") && ran.json()[0]["fee"] == 0
+        net.cli(&format!("history {shop} {pruned}")).ok().err.contains("that loss is in its fee")
     });
+    let ran = net.cli(&format!("--json history {shop} {pruned} --since {start} --until {}", next_second())).ok();
+    let books = ran.json();
+    assert!(ran.err.contains("earlier balances are too high") && books["closing_balance"] == 0, "{books}");
+    assert_eq!(added_up(&books["opening_balance"], &books["transactions"]), 0);
 }

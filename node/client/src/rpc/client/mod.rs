@@ -57,6 +57,8 @@ pub struct Client {
     /// The network's time minus this machine's, in milliseconds.
     clock_correction_ms: Arc<AtomicI64>,
     pub(crate) timeout: Duration,
+    /// Whether it waits for a node that throttles it, although there are others.
+    pub(crate) is_patient: bool,
     /// The checkpoint that a node must have before it gets a request.
     pub(crate) required: Option<Arc<checkpoint::Required>>,
     /// The host, if it is the operating system.
@@ -94,6 +96,7 @@ impl Client {
             turns: Arc::default(),
             clock_correction_ms: Arc::default(),
             timeout: CALL_TIMEOUT,
+            is_patient: false,
             required: None,
             #[cfg(not(target_family = "wasm"))]
             system: None,
@@ -215,7 +218,7 @@ impl Client {
                 let pause = limited.map(|reply| reply.retry_after.unwrap_or_default().max(backoff));
                 match (reply.and_then(|reply| self.response(turn, &reply)), pause) {
                     (Ok(response), _) => return Ok(response),
-                    (Err(failure), Some(pause)) if turn == last => break (pause, failure),
+                    (Err(failure), Some(pause)) if turn == last || self.is_patient => break (pause, failure),
                     (Err(failure), None) if turn == last => break throttled.ok_or(failure)?,
                     (Err(failure), Some(pause)) => throttled = Some((pause, failure)),
                     (Err(_), None) => {}
@@ -226,7 +229,9 @@ impl Client {
             if !self.wait_for_points(watch, pause).await {
                 return Err(failure);
             }
-            self.leave(last);
+            if !self.is_patient {
+                self.leave(last);
+            }
             backoff = backoff.saturating_mul(2).min(THROTTLE_WAIT_MAX / 8);
         }
     }
