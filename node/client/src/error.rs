@@ -195,7 +195,7 @@ impl Error {
     }
 
     /// Returns the message without its assurance that nothing was sent.
-    pub(crate) fn cause(&self) -> String {
+    pub(crate) fn without_assurance(&self) -> String {
         self.to_string().replace("; nothing was sent", "")
     }
 

@@ -29,6 +29,16 @@ impl Failure {
         Self { txid: Some(txid), ..self }
     }
 
+    /// Takes the code of the error that has ended a retry, if that code leaves the outcome open too.
+    pub(super) fn caused_by(self, cause: Option<&Error>) -> Self {
+        match cause.map(classify) {
+            Some((code @ ("unreachable" | "busy" | "behind" | "storage"), _)) => {
+                Self { code, reason: cause.and_then(reason), ..self }
+            }
+            _ => self,
+        }
+    }
+
     pub(super) fn to_json(&self) -> Value {
         object([
             ("code", self.code.into()),

@@ -3,6 +3,7 @@
 use super::failure::Failure;
 use super::session::Session;
 use super::values::{Arguments, amount, date, memo, object, payees, required, text};
+use crate::payer::PayFailure;
 use crate::wallet::format_time;
 use crate::{Address, Earlier, Error, Invoice, Observer, Order, Paid, Wallet};
 use futures::future::{FutureExt, join};
@@ -94,7 +95,11 @@ pub(super) async fn pay<const IS_WHOLE: bool>(
         wallet.adopt(&order, txid).boxed_local().await?;
     }
     let mut witness = Witness::default();
-    let paid = wallet.pay_observed(&order, &mut witness).await.map_err(|error| match (error, witness.earlier) {
+    let PayFailure { error, cause } = match wallet.pay_keeping_cause(&order, &mut witness).await {
+        Ok(paid) => return Ok(result(&paid, witness.warnings)),
+        Err(failure) => failure,
+    };
+    let error = match (error, witness.earlier) {
         (Error::AlreadyPaid(txid), Some(earlier)) if earlier.rest() > Amount::ZERO => {
             Error::PartlyPaid { txid, paid: earlier.paid, rest: earlier.rest() }
         }
@@ -104,8 +109,8 @@ pub(super) async fn pay<const IS_WHOLE: bool>(
             Error::NotFinal { txid, reason: witness.warnings.join("; "), was_accepted }
         }
         (error, _) => error,
-    })?;
-    Ok(result(&paid, witness.warnings))
+    };
+    Err(Failure::from(error).caused_by(cause.as_deref()))
 }
 
 fn result(paid: &Paid, warnings: Vec<String>) -> Value {

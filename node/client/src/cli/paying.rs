@@ -5,6 +5,7 @@ use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
 use super::terminal::agrees;
+use crate::payer::PayFailure;
 use crate::send::is_cancellation;
 use crate::text::clean_text;
 use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
@@ -127,10 +128,21 @@ impl FeeArgs {
             return file.export(wallet, &draft, printer.output).await.map(|()| None);
         }
         printer.id.clone_from(&self.id);
-        let paid = wallet.pay_observed(&order, printer).await?;
+        let paid = wallet.pay_keeping_cause(&order, printer).await.map_err(|failure| shown(failure, printer.output))?;
         wallet.journal.flush().await;
         Ok(Some(paid))
     }
+}
+
+/// Returns the error with which a payment's command ends. Scripts act on the exit code of the cause, and people on its hint.
+fn shown(PayFailure { error, cause }: PayFailure, output: Output) -> Error {
+    let Some(cause) = cause else { return error };
+    if cause.exit() != error.exit() {
+        output.warn(&error.to_string());
+        return *cause;
+    }
+    cause.hint().iter().for_each(|hint| output.note(hint));
+    error
 }
 
 /// Names the money that a wallet owns, but has at stake.

@@ -78,6 +78,7 @@ impl Run<'_> {
 
     /// Returns the step or the error that keeps the order from being paid beside a copy's payment.
     pub(super) fn heed(&mut self, fits: Fits) -> Result<Option<Step>, Error> {
+        self.copied.clone_from(&fits.finals);
         match fits.check(self.order.again, |text| self.warnings.push(text)) {
             Err(Error::Busy) => Ok(Some(Step::Wait(Error::Busy))),
             result => result.map(|()| None),

@@ -304,6 +304,7 @@ impl Wallet {
             let known = match resumed.filter(|record| record.has(attempt.txid())) {
                 Some(record) if record.is_stale(attempt.txid()) => Known::Taken,
                 Some(record) if record.live().iter().any(|live| live.txid() == attempt.txid()) => Known::No,
+                _ if run.copied.contains(&attempt.txid()) => Known::Final,
                 _ => open.knows(&attempt).await?,
             };
             let last = remainder(run.order, &mut body).filter(|last| last.amount.units() > limits.dust_units);

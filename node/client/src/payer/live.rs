@@ -11,6 +11,7 @@ use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid, Stage};
 use std::time::Duration;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
 
 /// Longest wait for the journal's lock. The caller's time may be up already.
 const LOCK_WAIT: Duration = Duration::from_millis(100);
@@ -22,15 +23,34 @@ fn live_record<'a>(open: &'a Open<'_>, order: &Order, fits: &dyn Fn(&Record) -> 
     open.records.iter().filter(is_live).find(|record| record.is_resumed_by(order, &key) && fits(record))
 }
 
-fn not_final(record: &Record, error: Error) -> Error {
-    match record.latest() {
-        Some(_) if matches!(error, Error::Unfinished { txid, .. } if record.has(txid)) => error,
-        Some(attempt) => Error::NotFinal {
-            txid: attempt.txid(),
-            reason: format!("this try failed ({}), but an earlier one is unfinished", error.cause()),
-            was_accepted: matches!(record.facts.stage, Stage::Sent | Stage::Proved),
-        },
-        None => error,
+/// The failure of a call that pays.
+pub(crate) struct PayFailure {
+    pub(crate) error: Error,
+    /// The call's own error, if `error` has replaced it to name an earlier attempt. The command line and JavaScript
+    /// keep its code and its advice.
+    pub(crate) cause: Option<Box<Error>>,
+}
+
+impl From<Error> for PayFailure {
+    fn from(error: Error) -> Self {
+        Self { error, cause: None }
+    }
+}
+
+fn not_final(record: &Record, error: Error) -> PayFailure {
+    let Some(live) = record.latest().map(Transaction::txid) else { return error.into() };
+    match error {
+        Error::Unfinished { txid, .. } if record.has(txid) => error.into(),
+        // Repeating the call would never help, since the other payment has to be finished or cancelled.
+        Error::Unfinished { txid, why } => {
+            Error::Unfinished { txid, why: format!("{why} (this order's earlier try {live} may still become final)") }
+                .into()
+        }
+        cause => {
+            let reason = format!("this try failed ({}), but an earlier one is unfinished", cause.without_assurance());
+            let was_accepted = matches!(record.facts.stage, Stage::Sent | Stage::Proved);
+            PayFailure { error: Error::NotFinal { txid: live, reason, was_accepted }, cause: Some(cause.into()) }
+        }
     }
 }
 
@@ -43,13 +63,13 @@ impl Wallet {
         error: Error,
         unsigned: Option<Txid>,
         observer: &mut impl Observer,
-    ) -> Result<Paid, Error> {
+    ) -> Result<Paid, PayFailure> {
         let is_told = matches!(
             error,
             Error::NotFinal { .. } | Error::AlreadyPaid(_) | Error::PartlyPaid { .. } | Error::PaidByCopy(_)
         );
         if is_told || is_removed(Safeguard::LiveAttempt) {
-            return Err(error);
+            return Err(error.into());
         }
         // A journal that cannot be read hides whether there is an attempt, so that error comes first.
         let open = self.journal.peek().await?;
@@ -65,18 +85,20 @@ impl Wallet {
             // The call for which this one has waited may have just paid the request.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
             let paid = if may_be_paid { open.payment_of(&order.released_key()).await? } else { None };
-            return Err(paid.map_or(error, Error::AlreadyPaid));
+            return Err(paid.map_or(error, Error::AlreadyPaid).into());
         };
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));
         }
         // An equal plain order that is running is another payment. Only under the lock can it be told from an earlier try.
         let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
-            return Err(unfinished(record, format!("may be an earlier try; this one failed ({})", error.cause())));
+            let doubt =
+                unfinished(record, format!("may be an earlier try; this one failed ({})", error.without_assurance()));
+            return Err(PayFailure { error: doubt, cause: Some(error.into()) });
         };
         Err(match live_record(&locked, order, &|record| record.is_idle() && may_have_left(record)) {
             Some(record) => not_final(record, error),
-            None => error,
+            None => error.into(),
         })
     }
 }

@@ -33,6 +33,7 @@ mod vouchers;
 mod wallet;
 
 pub use keys::Signer;
+pub(crate) use live::PayFailure;
 #[cfg(test)]
 pub(crate) use step::SALTS;
 pub use step::{Earlier, Observer};

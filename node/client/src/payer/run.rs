@@ -1,5 +1,6 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
+use super::live::PayFailure;
 use super::queue::Place;
 use super::step::{Observer, Run, Step, TURN_WAIT};
 use super::wallet::Wallet;
@@ -66,9 +67,17 @@ impl Wallet {
 
     /// Pays as [`pay`](Self::pay) does, and tells `observer` of each step.
     pub async fn pay_observed(&self, order: &Order, observer: &mut impl Observer) -> Result<Paid, Error> {
+        self.pay_keeping_cause(order, observer).await.map_err(|failure| failure.error)
+    }
+
+    pub(crate) async fn pay_keeping_cause(
+        &self,
+        order: &Order,
+        observer: &mut impl Observer,
+    ) -> Result<Paid, PayFailure> {
         self.ensure_can_sign()?;
         if order.cosigner().is_some() && order.validator.is_none() && self.keys.signer.is_none() {
-            return Err(Error::input("the validator must sign its bond; give its key, or use --unsigned FILE"));
+            return Err(Error::input("the validator must sign its bond; give its key, or use --unsigned FILE").into());
         }
         let (error, unsigned) = match Box::pin(self.start(order)).await {
             Ok(mut run) => match Box::pin(self.pay_after_merging(&mut run, observer)).await {

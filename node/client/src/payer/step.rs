@@ -79,6 +79,8 @@ pub(super) struct Run<'a> {
     pub(super) is_searched: bool,
     /// Coins that cannot be used, whatever a node says.
     pub(super) unusable: BTreeSet<OutPoint>,
+    /// Equal payments that copies of the wallet have made. A node that lags still offers their coins.
+    pub(super) copied: Vec<Txid>,
     /// Coins that merges have made for this order.
     pub(super) merged: BTreeSet<OutPoint>,
     /// The fees of those merges.
@@ -159,6 +161,7 @@ impl Wallet {
             owners,
             is_searched,
             unusable: BTreeSet::new(),
+            copied: Vec::new(),
             merged: BTreeSet::new(),
             fees: Amount::ZERO,
             sightings: Sightings::default(),

@@ -71,6 +71,48 @@ fn a_payment_that_is_sent_again_after_a_kill_at_any_step_counts_as_earlier() {
     assert!((0..30).filter(is_resent).count() > 1);
 }
 
+/// The retry named only its own attempt, and so advised repeats that another refund blocked for ever.
+#[test]
+fn a_retry_that_another_payment_blocks_names_both() {
+    play(0, async |world| {
+        let now_ms = world.state().now_ms();
+        let received = world.state().ledger.income(own(0), 10 * TIME, "", now_ms);
+        let chain = Chain::connect(Process::start(world, 1).client(), Trust::default()).await.unwrap();
+        let wallet = Wallet::new(chain, KEYS[..1].to_vec(), Some("state".as_ref())).unwrap();
+        let first = wallet.refund(received, Some(Amount(5 * TIME))).await.unwrap();
+        let forced = Order { again: true, ..wallet.refund(received, Some(Amount(TIME / 2))).await.unwrap() };
+        let own_attempt = wallet.draft(&first, &mut ()).await.unwrap().transactions()[0].txid();
+        let other = wallet.draft(&forced, &mut ()).await.unwrap().transactions()[0].txid();
+        let error = wallet.pay(&first).await.unwrap_err();
+        assert!(matches!(error, Error::Unfinished { txid, .. } if txid == other), "{error}");
+        assert!(error.to_string().contains(&own_attempt.to_string()), "{error}");
+    });
+}
+
+/// With `again`, a wallet built the very payment that it had found at its copy, and took that for its own.
+#[test]
+fn a_known_payment_of_a_copy_is_not_built_again_from_stale_coins() {
+    play(0, async |world| {
+        world.state().common_salt = Some(7);
+        let command = async |state: &str, again| {
+            let chain = Chain::connect(Process::start(world, 1).client(), Trust::default()).await?;
+            let order = Order { again, ..Order::new(Owner([9; 20]), Amount(TIME / 4)).with_id(state) };
+            Wallet::new(chain, KEYS[..1].to_vec(), Some(state.as_ref()))?.pay(&order).await
+        };
+        let copied = command("first", false).await.unwrap().txid;
+        assert!(matches!(command("second", false).await, Err(Error::PaidByCopy(_))));
+        let height = world.state().ledger.find(copied).unwrap().height;
+        let tip = world.state().ledger.tip();
+        world.state().nodes[0].mode = Mode::Lagging(tip.min(height - 1), false);
+        let catching_up = async {
+            world.sleep_ms(2_000).await;
+            world.state().nodes[0].mode = Mode::Honest;
+        };
+        let (paid, ()) = futures::future::join(Box::pin(command("second", true)), catching_up).await;
+        assert_ne!(paid.unwrap().txid, copied);
+    });
+}
+
 /// Lists fifteen payments in two pages, while each call reaches the next of `nodes`. Returns their number if the list
 /// is called complete.
 fn list_at(mut nodes: Vec<Node>) -> Result<usize, Error> {

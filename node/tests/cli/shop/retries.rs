@@ -17,6 +17,7 @@ fn a_retry_whose_node_fails_names_the_first_attempt() {
     let (hoarder, kept) = hoarder(&net);
     let broken =
         liar(&net, |call, honest| if call["method"] == "listunspent" { refusal("internal") } else { honest() });
+    let garbled = liar(&net, |call, honest| if call["method"] == "listunspent" { json!({}) } else { honest() });
     let closed = Port::reserve();
     for (number, options) in [(10, "--id a"), (11, "")] {
         net.send(ANN, &home, "10");
@@ -25,8 +26,10 @@ fn a_retry_whose_node_fails_names_the_first_attempt() {
         let first = send(&hoarder).err;
         let txid = first.lines().find_map(|line| line.strip_prefix("sending ")).unwrap();
         send(&broken).fails_with(&format!("an earlier one is unfinished; {txid} may still become final"));
-        let unreachable = send(&format!("http://{}", closed.address()));
-        assert!(unreachable.code == 5 && unreachable.err.contains(txid), "{}", unreachable.err);
+        for url in [&garbled, &format!("http://{}", closed.address())] {
+            let unreachable = send(url);
+            assert!(unreachable.code == 5 && unreachable.err.contains(txid), "{}", unreachable.err);
+        }
         net.call("sendandwait", json!([kept.lock().unwrap().pop()]));
         assert_eq!(send(&net.url()).first_line(), txid);
         until("the payment", || net.money(&net.address(number)) == TIME);
