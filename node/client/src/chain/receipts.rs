@@ -83,15 +83,23 @@ impl Chain {
 
     /// Makes a checked receipt begin at genesis, if the last issued path leads to its headers and the result fits.
     fn with_issued_path(&self, short: Receipt) -> Option<Receipt> {
-        let end = self.headers_of(&short);
+        let headers = self.headers_of(&short);
+        // Before the header of the proof may stand its parent. That is out of reach if it closes an epoch (T-5).
+        let without_parent = headers.get(1..).filter(|rest| !rest.is_empty());
+        let path = self.issued_path_to(&headers).or_else(|| self.issued_path_to(without_parent?))?;
+        let mut receipt = Receipt::new(short.network, short.payment, short.proof, &self.first, path);
+        receipt.describe(&self.genesis);
+        receipt.fits().then_some(receipt)
+    }
+
+    /// Returns the last issued path with `end` in the place of its later headers, if it leads there.
+    fn issued_path_to(&self, end: &[SignedHeader]) -> Option<Vec<SignedHeader>> {
         let mut path = locked(&self.issued_path).clone();
         path.retain(|signed| end.first().is_some_and(|first| signed.header.height < first.header.height));
         let trusted = path.last().map_or_else(|| self.first.clone(), SignedHeader::names);
         end.iter().try_fold(trusted, |trusted, signed| self.follow(&trusted, signed)).ok()?;
-        path.extend(end);
-        let mut receipt = Receipt::new(short.network, short.payment, short.proof, &self.first, path);
-        receipt.describe(&self.genesis);
-        receipt.fits().then_some(receipt)
+        path.extend_from_slice(end);
+        Some(path)
     }
 
     /// Returns a payment once its finality is proven.

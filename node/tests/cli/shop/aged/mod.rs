@@ -5,11 +5,12 @@ mod running;
 mod year;
 
 use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by};
-use crate::shop::proxy::{liar, refusal, unknown_method};
+use crate::shop::proxy::{forward, liar, refusal, respond, serve, unknown_method};
 use chain::{INCOMES, Plan};
 use running::Aged;
 use serde_json::{Value, json};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_harness::http::fetch;
 use timecoin_harness::{Process, heavy, until};
 use timecoin_protocol::address::Owner;
@@ -145,6 +146,28 @@ fn a_watcher_hands_out_receipts_from_genesis_but_loads_that_path_once() {
     // One path is for the watcher's own trust, and one for the receipts.
     let whole = payments[0]["receipt"].as_str().unwrap().len();
     assert!(bytes.load(Ordering::SeqCst) < 5 * whole, "{bytes:?} bytes for receipts of {whole}");
+
+    // Regression test: the short receipts of an epoch's first block begin with the closing header before it, while that
+    // block is the tip. No older set vouches for such a header, and each payment then cost a whole path.
+    let (node, closing) = (net.port.address(), aged.past.blocks);
+    let whole_receipts = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&whole_receipts);
+    let url = serve(move |stream, head, mut request| {
+        let calls = match &mut request {
+            Value::Array(calls) => calls.as_mut_slice(),
+            call => std::slice::from_mut(call),
+        };
+        for call in calls.iter_mut().filter(|call| call["method"] == "getreceipt") {
+            if call["params"][3] == true {
+                call["params"] = json!([call["params"][0], false, closing]);
+            } else {
+                counter.fetch_add(1, Ordering::SeqCst);
+            }
+        }
+        respond(stream, 200, &forward(node, head, &request)?)
+    });
+    watched(net, &format!("--rpc {url} --from {from}"), 12).iter().for_each(|payment| verify(net, payment));
+    assert_eq!(whole_receipts.load(Ordering::SeqCst), 1);
 }
 
 #[test]
