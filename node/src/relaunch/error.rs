@@ -3,7 +3,7 @@
 use crate::store::{LINKED_EPOCHS, StoreError};
 use crate::wallet::format_time;
 use std::path::PathBuf;
-use timecoin_client::cli::program::quoted;
+use timecoin_client::text::quoted;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;

@@ -1,6 +1,7 @@
 //! The commands that invoke this project's programs, for use in messages.
 
-use std::path::{Path, is_separator};
+pub use crate::text::quoted;
+use std::path::Path;
 
 /// Returns the command that runs `name` (`timed` or `time-cli`) from here. The build directory is
 /// usually not in PATH, and `cargo run` builds only the program that it runs.
@@ -10,13 +11,6 @@ pub fn program(name: &str) -> String {
     let search = std::env::var_os("PATH").unwrap_or_default();
     let in_path = std::env::split_paths(&search).any(|entry| entry == directory);
     program_of(name, directory, in_path, std::env::current_dir().ok().as_deref())
-}
-
-/// Returns a word as it must be typed in a shell.
-pub fn quoted(word: &str) -> String {
-    let is_plain =
-        |character: char| character.is_alphanumeric() || is_separator(character) || "._-+:=,@%".contains(character);
-    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { crate::platform::quote(word) }
 }
 
 fn program_of(name: &str, directory: &Path, in_path: bool, working: Option<&Path>) -> String {

@@ -18,6 +18,15 @@ pub(crate) fn printable(text: &str) -> String {
     text.replace(|character: char| character.is_control() || ('\u{2028}'..='\u{202e}').contains(&character), " ")
 }
 
+/// Returns a word as it must be typed in a shell.
+#[cfg(not(target_family = "wasm"))]
+pub fn quoted(word: &str) -> String {
+    let is_plain = |character: char| {
+        character.is_alphanumeric() || std::path::is_separator(character) || "._-+:=,@%".contains(character)
+    };
+    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { crate::platform::quote(word) }
+}
+
 /// Removes blanks, line ends and one pair of quotation marks around a value.
 #[must_use]
 pub fn clean_text(text: &str) -> &str {

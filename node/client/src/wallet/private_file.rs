@@ -21,7 +21,7 @@ pub enum PrivateFileError {
     #[error("{} does not exist", .0.display())]
     Missing(PathBuf),
     /// The file is readable by other users.
-    #[error("{} is readable by others (mode {mode:o}); run `chmod 600 {}`", path.display(), crate::cli::program::quoted(&path.to_string_lossy()))]
+    #[error("{} is readable by others (mode {mode:o}); run `chmod 600 {}`", path.display(), crate::text::quoted(&path.to_string_lossy()))]
     Open {
         /// The file.
         path: PathBuf,

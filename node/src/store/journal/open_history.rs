@@ -18,7 +18,7 @@ use crate::wallet::{directory_of, replace_private, sync_directory};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use timecoin_client::cli::program::quoted;
+use timecoin_client::text::quoted;
 
 const MARK: &str = ".rescued-";
 
