@@ -16,6 +16,8 @@ results! {
         pub height: Height,
         /// All slashings up to there.
         pub slashings: Vec<Slashing>,
+        /// Keys against which this node has evidence that is in no block yet.
+        pub accused: Vec<PublicKey>,
     }
 
     /// The removal of a validator that has signed twice.

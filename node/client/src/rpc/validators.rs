@@ -1,7 +1,6 @@
 //! Calls about validators and peers.
 
 use super::{Client, RpcFailure};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use timecoin_api::SlashedStake;
 #[cfg(not(target_family = "wasm"))]
@@ -11,7 +10,7 @@ use timecoin_protocol::keys::PublicKey;
 const VALIDATORS: &str = "masternodelist";
 
 /// A validator that has signed conflicting votes.
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Offender {
     pub(crate) key: PublicKey,
     /// Height of the block that removed its vote, or `None` while the evidence awaits that block.
@@ -30,10 +29,12 @@ impl Client {
 
     /// Returns the slashed and the accused keys. Nodes up to 0.5.0 name only those that they still list as validators.
     pub(crate) async fn offenders(&self) -> Result<Vec<Offender>, RpcFailure> {
-        let listed: Vec<Value> = match self.ask("listoffenders", json!([])).await {
-            Err(failure) if failure.may_lack_method() => self.ask(VALIDATORS, json!([])).await?,
-            answer => return answer,
-        };
+        if let Some(SlashedStake { slashings, accused, .. }) = self.slashed_stake().await? {
+            let slashed =
+                slashings.iter().map(|slashing| Offender { key: slashing.validator, height: Some(slashing.height.0) });
+            return Ok(slashed.chain(accused.into_iter().map(|key| Offender { key, height: None })).collect());
+        }
+        let listed: Vec<Value> = self.ask(VALIDATORS, json!([])).await?;
         let offender = |entry: &Value| {
             let height = entry.get("offender")?.as_object()?.get("height").and_then(Value::as_u64);
             Some(Offender { key: crate::json::read(entry.get("key")?)?, height })

@@ -268,7 +268,7 @@ impl<'a> Server<'a> {
             });
             json!({"validator": key, "height": height, "outputs": Vec::from_iter(outputs)})
         });
-        json!({"height": tip, "slashings": Vec::from_iter(slashings)})
+        json!({"height": tip, "slashings": Vec::from_iter(slashings), "accused": []})
     }
 
     /// Returns the units that a transaction takes from some owners. If others have signed too, that needs the inputs' blocks.

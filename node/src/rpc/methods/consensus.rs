@@ -62,18 +62,6 @@ methods![
         public: Some(cost::MEMORY),
         handler: Memory(consensus_info),
     },
-    Method {
-        name: "listoffenders",
-        about: "Returns the keys that have signed conflicting votes, also those without a bond. They never vote \
-                again, and a tenth of each bond for them burns.",
-        params: &[],
-        result: "a list of offenders",
-        errors: &[],
-        example: "[]",
-        access: Access::Read,
-        public: Some(cost::MEMORY),
-        handler: Memory(offender_list),
-    },
 ];
 
 /// Returns the share of `weight` in `total`, in millionths.
@@ -163,24 +151,6 @@ fn masternode(
         withdrawing: Some(changes.withdrawing.get(&key).copied().unwrap_or_default()),
         _more: (),
     }
-}
-
-/// A key with its offence.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[schemars(inline)]
-struct ListedOffender {
-    /// The validator's public key.
-    key: PublicKey,
-    #[serde(flatten)]
-    offence: Offender,
-}
-
-fn offender_list(context: &Context, _: &Args) -> Result<Vec<ListedOffender>, RpcError> {
-    let mut keys: BTreeSet<PublicKey> = context.view.accused.iter().map(|entry| *entry.key()).collect();
-    let state = &context.pinned().state;
-    keys.extend(state.offenders.keys());
-    let listed = |key| Some(ListedOffender { key, offence: offender(context, state, &key)? });
-    Ok(keys.into_iter().filter_map(listed).collect())
 }
 
 /// Returns a validator's offence, with the block that removed its vote if there is one yet (X-4, X-7).

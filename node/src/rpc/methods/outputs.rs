@@ -76,7 +76,8 @@ methods![
     },
     Method {
         name: "getslashedstake",
-        about: "Returns all slashings up to the last block, each with the unspent outputs that lose a tenth by it.",
+        about: "Returns all slashings up to the last block, each with the unspent outputs that lose a tenth by it, \
+                and the keys that are about to be slashed.",
         params: &[],
         result: "the slashed stake",
         errors: &[],
@@ -88,13 +89,18 @@ methods![
 ];
 
 fn slashed_stake(context: &Context, _: &Args) -> Result<api::SlashedStake, RpcError> {
+    // Read before the chain, so that a key which is slashed in between is still found.
+    let mut accused: Vec<_> = context.view.accused.iter().map(|entry| *entry.key()).collect();
     let Pinned { state, .. } = &*context.pinned();
+    accused.retain(|key| !state.offenders.contains_key(key));
+    accused.sort_unstable();
     let mut slashings = BTreeMap::new();
     for (&validator, offender) in &*state.offenders {
         slashings
             .insert(validator, api::Slashing { validator, height: offender.height, outputs: Vec::new(), _more: () });
     }
-    for (&OutPoint { txid, index: vout }, utxo) in &*state.bonds {
+    // Most networks have no offender, and every export of a wallet asks.
+    for (&OutPoint { txid, index: vout }, utxo) in state.bonds.iter().take_while(|_| !state.offenders.is_empty()) {
         if let Lock::Bond { validator, owner } | Lock::Unbonding { validator, owner } = utxo.output.lock
             && let Some(slashing) = slashings.get_mut(&validator)
         {
@@ -109,7 +115,7 @@ fn slashed_stake(context: &Context, _: &Args) -> Result<api::SlashedStake, RpcEr
             });
         }
     }
-    Ok(api::SlashedStake { height: state.height, slashings: slashings.into_values().collect(), _more: () })
+    Ok(api::SlashedStake { height: state.height, slashings: slashings.into_values().collect(), accused, _more: () })
 }
 
 fn coin(context: &Context, unspent: &Unspent, state: &ChainState) -> Coin {

@@ -69,7 +69,7 @@ fn evidence_stops_new_bonds_and_signed_files_but_not_the_result_of_a_paid_one_l_
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(accuse(&site));
     let key = site.key("my-node").to_string();
-    site.until("time-cli --json listoffenders", |list| list.contains(&key));
+    site.until("time-cli --json getslashedstake", |list| list.contains(&key));
     assert!(own_page(&mut site).contains("To be slashed"));
 
     assert_eq!(txid(site.output(&format!("{BOND} --id a"))), paid);

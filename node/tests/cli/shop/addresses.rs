@@ -180,7 +180,7 @@ fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_no_command() {
     let node = net.port.address();
     for status in [403, 404, 500] {
         let gateway = serve(move |stream, head, request| {
-            if ["getactivity", "listoffenders", "getslashedstake"].iter().any(|new| request.to_string().contains(new)) {
+            if ["getactivity", "getslashedstake"].iter().any(|new| request.to_string().contains(new)) {
                 return respond(stream, status, &json!("not allowed"));
             }
             respond(stream, 200, &forward(node, head, &request)?)
