@@ -1,4 +1,4 @@
-# The image of a node: only `timed`, `time-cli` and the C library.
+# The image of a node: only `timed`, `time-cli`, the C library and their licences.
 #
 # From source, with BuildKit (the buildx plugin; before Docker 23, DOCKER_BUILDKIT=1):
 #   docker build --file docker/Dockerfile --tag timecoin .

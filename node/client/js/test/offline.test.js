@@ -129,9 +129,10 @@ test("a bundle that has lost the module's URL is told to pass the module", async
   await fails((await import(join(cwd, "browser.js"))).parseAmount("1"), "module", "pass it to load()");
 });
 
-test("the package has its licences", () => {
+test("the package has its licences, and those of its libraries", () => {
   assert.match(readFileSync(join(PACKAGE, "LICENSE-MIT"), "utf8"), /Permission is hereby granted/);
   assert.match(readFileSync(join(PACKAGE, "LICENSE-APACHE"), "utf8"), /Apache License/);
+  assert.match(readFileSync(join(PACKAGE, "NOTICES.txt"), "utf8"), /^curve25519-dalek .*BSD-3-Clause/m);
 });
 
 test("the package exports what it declares, and is as small as its README says", (t) => {

@@ -278,7 +278,7 @@ impl NewNode {
             lines.push(String::new());
             lines.extend(self.trust.clone());
             if self.trust.is_some() && genesis.is_some_and(|genesis| genesis.network == NetworkKind::Mainnet) {
-                lines.push("Peers send no checkpoints; add a recent one to network.checkpoints (OPERATIONS.md).".to_owned());
+                lines.push("Peers send no checkpoints; add a recent one to network.checkpoints (CHECKPOINTS.md).".to_owned());
             }
             lines.push("The node follows the network, and votes once money is bonded for its validator key.".to_owned());
             lines.push(format!("Start it with: {}", start_command(&self.config)));
