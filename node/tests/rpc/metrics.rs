@@ -103,7 +103,7 @@ type Row = (String, String, String);
 
 /// Returns the rows of the reference; labels are in braces behind the name.
 fn documented() -> BTreeSet<Row> {
-    let reference = include_str!("../../docs/RPC.md");
+    let reference = include_str!("../../docs/METRICS.md");
     let rows = reference.lines().filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |"));
     let cells = rows.map(|row| row.split(" | ").map(str::to_owned).collect::<Vec<_>>());
     let metrics =
@@ -156,10 +156,10 @@ async fn the_reference_describes_every_metric_as_it_is() {
     let documented = documented();
     let missing: Vec<String> =
         shown.difference(&documented).map(|(name, kind, about)| format!("| `{name}` | {kind} | {about} |\n")).collect();
-    assert!(missing.is_empty(), "missing in RPC.md:\n{}", missing.concat());
+    assert!(missing.is_empty(), "missing in METRICS.md:\n{}", missing.concat());
     // libp2p's only metric appears after the first connection.
     let superfluous: Vec<&Row> = documented.difference(&shown).filter(|row| !row.0.starts_with("libp2p_")).collect();
-    assert!(superfluous.is_empty(), "RPC.md describes what does not exist: {superfluous:#?}");
+    assert!(superfluous.is_empty(), "METRICS.md describes what does not exist: {superfluous:#?}");
 }
 
 /// Regression test: writes of 30 ms showed as 62 ms, and those of 113 ms raised the alert for 250 ms.

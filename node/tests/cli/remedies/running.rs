@@ -89,7 +89,7 @@ fn the_commands_for_a_release_accept_only_its_signed_files() {
         return;
     }
     let mut site = Site::of(&[]);
-    let script = scripts(section(UPGRADES, "Check a release"))[0].trim_end();
+    let script = scripts(section(include_str!("../../../docs/INSTALL.md"), "Check a release"))[0].trim_end();
     site.environment.insert("FILE".to_owned(), "download".to_owned());
     site.run("ssh-keygen -q -t ed25519 -N '' -f releaser; echo program | tee NOTES.md download > other-download");
     site.run("sha256sum NOTES.md download other-download > SHA256SUMS; rm other-download");
