@@ -27,6 +27,10 @@ PICTURE = re.compile(r'(?<=<img src=")[^"]+')
 ENTRY = re.compile(r"- \[(?P<title>[^]]+)\]\((?P<path>[^)#]+\.md)\)")
 # Files that a reader needs without having the source.
 ATTACHED = {".conf", ".json", ".png", ".svg", ".toml", ".yaml", ".yml"}
+THEME_NOTICE = """\
+The theme of this book is part of mdBook (https://github.com/rust-lang/mdBook), under the Mozilla Public License 2.0
+(https://mozilla.org/MPL/2.0/). Its bundled scripts, icons and fonts carry their own notices.
+"""
 
 
 def name_of(page: Path) -> str:
@@ -93,6 +97,7 @@ def render(output: Path, summary: str) -> None:
         # A warning means lost text, such as a <placeholder> that was taken for HTML.
         if built.returncode != 0 or "WARN" in built.stderr:
             sys.exit(f"{built.stderr}error: mdBook has failed or warned")
+    (output / "html/NOTICE.txt").write_text(THEME_NOTICE, "utf-8")
 
 
 def main() -> None:

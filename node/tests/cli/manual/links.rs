@@ -1,4 +1,4 @@
-//! The links between the pages of the repository.
+//! The ways to a page: links between pages, the index of the guides, and what released programs cite.
 
 use std::path::{Path, PathBuf};
 
@@ -38,4 +38,41 @@ fn every_link_leads_to_a_file_and_a_heading() {
         }
     }
     assert!(broken.is_empty() && links > 300, "of {links} links: {broken:#?}");
+}
+
+fn manual(page: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(page)).expect(page)
+}
+
+/// Released messages, units and configuration files cannot be changed, so these words must stay on their pages.
+#[test]
+fn the_pages_that_releases_cite_lead_to_their_answers() {
+    let cited: [(&str, &[&str]); 8] = [
+        ("CHECKPOINTS.md", &["checkpoints = "]),
+        ("KEYS.md", &["# Change the validator key", "# A leaked validator key"]),
+        ("NETWORK.md", &["network.external", "reserved_only", "peers_max"]),
+        ("OPERATIONS.md", &["Checkpoints", "Behind nginx"]),
+        ("RECOVERY.md", &["# Signing is disabled", "# A testnet is reset", "A wrong genesis file", "# A wrong date"]),
+        ("RELAUNCH.md", &["# Wallets"]),
+        ("SYNC.md", &["round trip", "backup", "16 MiB"]),
+        ("UPGRADES.md", &["To postpone a change"]),
+    ];
+    for (page, answers) in cited {
+        let text = manual(page).replace('\n', " ");
+        assert!(answers.iter().all(|answer| text.contains(answer)), "{page} lacks one of {answers:?}");
+    }
+}
+
+#[test]
+fn the_index_leads_to_short_guides_that_begin_with_needs_and_end_with_a_check() {
+    let index = manual("README.md");
+    let listed = index.split("\n## ").find(|part| part.starts_with("Guides")).unwrap();
+    let guides: Vec<&str> = listed.lines().filter_map(|line| line.split_once("](")?.1.strip_suffix(')')).collect();
+    assert_eq!(guides.len(), 6);
+    for guide in guides {
+        let text = manual(guide);
+        let headings: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("## ")).collect();
+        assert!(matches!(headings[..], ["What you need", .., "Check that it worked"]), "{guide}: {headings:?}");
+        assert!(text.split_whitespace().count() <= 800, "{guide} is too long");
+    }
 }
