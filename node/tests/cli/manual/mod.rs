@@ -1,6 +1,6 @@
 //! Follows whole pages of the manual verbatim.
 
-mod first_hour;
 mod links;
 mod recovery;
+mod shop;
 mod validators;
