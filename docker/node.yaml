@@ -1,4 +1,4 @@
-# One node that joins a network and follows it. README.md explains how to make it a validator.
+# One node that joins a network and follows it. NODE.md explains how to make it a validator.
 #
 #   TIMED_NETWORK__BOOTSTRAP=/dns4/seed.example.org/tcp/24100/p2p/12D3Koo… docker compose -f docker/node.yaml up -d --wait
 #

@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// Names of numeric fields, besides those with a unit. `OPERATIONS.md` lists them too.
+/// Names of numeric fields, besides those with a unit. `LOGS.md` lists them too.
 const NUMBERS: [&str; 13] = [
     "bytes",
     "exit",
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_the_numeric_fields() {
-        let manual = include_str!("../../docs/OPERATIONS.md");
+        let manual = include_str!("../../docs/LOGS.md");
         for name in NUMBERS.iter().chain(&UNITS) {
             assert!(manual.contains(&format!("`{name}`")), "{name}");
         }

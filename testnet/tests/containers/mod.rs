@@ -143,7 +143,7 @@ async fn scenario(cluster: &Cluster) {
     eprintln!("{:.1} s in all: {outcome:?}", begin.elapsed().as_secs_f32());
 }
 
-/// Uses the command from `docker/README.md`.
+/// Uses the command from `docker/CLUSTER.md`.
 async fn a_payment_through_one_node_is_final_at_another(cluster: &Cluster) {
     let to = &cluster.endpoints().await.accounts[1].address;
     let wallet = ["--mnemonic-file", "/keys/cluster/mnemonic.txt"];

@@ -1,16 +1,18 @@
-//! Runs the commands of `docker/README.md` in order, at a terminal.
+//! Runs the commands of the pages in `docker/` in order, at a terminal.
 
 use crate::containers::engine::run;
 use crate::containers::reader::{REMOVE_SINGLE, Reader, blocks};
 use std::path::Path;
 use std::process::Command;
+use timecoin_harness::poll;
 
-const PAGE: &str = include_str!("../../../docker/README.md");
+const GUIDE: &str = include_str!("../../../docker/CLUSTER.md");
+/// The reference pages. The single node joins the guide's cluster, which the second page stops in the end.
+const PAGE: &str = concat!(include_str!("../../../docker/NODE.md"), include_str!("../../../docker/README.md"));
 
 /// Parts of commands, and what their blocks must show.
-const EXPECTED: [(&str, &str); 8] = [
+const EXPECTED: [(&str, &str); 7] = [
     ("curl -d", "TIME sent to"),
-    (" send ", "final"),
     ("time-cli bond", "final"),
     ("validator status", "epoch"),
     ("db verify", "all files are in order"),
@@ -74,14 +76,36 @@ fn upgrades_of_single(run_line: &str) -> String {
 
 /// Returns the arguments in the table of the cluster's tasks.
 fn tasks() -> impl Iterator<Item = &'static str> {
-    let (_, table) = PAGE.split_once("| Task | `docker compose …` |").unwrap();
+    let (_, table) = GUIDE.split_once("| Task | `docker compose …` |").unwrap();
     table.split_once("\n\n").unwrap().0.split('`').skip(1).step_by(2)
+}
+
+/// Runs the guide's blocks, each of which must show the parts of the output below it. The final checks may be repeated.
+fn follow_guide(reader: &Reader) {
+    let (steps, checks) = GUIDE.split_once("## Check that it worked").unwrap();
+    for (text, may_repeat) in [(steps, false), (checks, true)] {
+        for rest in text.split("```sh\n").skip(1) {
+            let (block, below) = rest.split_once("```").unwrap();
+            let output = below.strip_prefix("\n\n```text\n").map_or("", |text| text.split_once("\n```").unwrap().0);
+            poll(|| {
+                let shown =
+                    reader.run(&if may_repeat { format!("{} || true", block.trim_end()) } else { block.to_owned() });
+                if output.split('…').all(|part| shown.contains(part)) {
+                    return Ok(());
+                }
+                let difference = format!("{block}\nshows: {shown}\nand not: {output}");
+                assert!(may_repeat, "{difference}");
+                Err(difference)
+            });
+        }
+    }
 }
 
 #[test]
 #[ignore = "takes minutes, and needs a container engine; .ci/run runs it"]
-fn every_command_of_the_docker_page_works() {
+fn every_command_of_the_docker_pages_works() {
     let reader = Reader::new();
+    follow_guide(&reader);
     for block in blocks(PAGE) {
         let shown = reader.run(&prepare(block));
         for (_, expected) in EXPECTED.iter().filter(|(command, _)| block.contains(command)) {

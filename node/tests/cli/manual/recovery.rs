@@ -152,7 +152,8 @@ fn a_synced_standby_signs_in_the_same_epoch_d_16() {
     reader.start("standby");
     says(&mut reader, "standby", "This node does not vote: no money is bonded …");
     // The standby gets blocks that the validator never had.
-    let page = section(PAGE, "A standby takes over").replace("<!-- stop standby", "<!-- blocks -->\n<!-- stop standby");
+    let page = section(include_str!("../../../docs/MOVING.md"), "A standby takes over");
+    let page = page.replace("<!-- stop standby", "<!-- blocks -->\n<!-- stop standby");
     reader.follow(&page, |reader, _| blocks_go_on(reader, "standby"));
     reader.kill("node-2");
     says(&mut reader, "standby", "This node votes, with 25.0 % …");

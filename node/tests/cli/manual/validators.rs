@@ -1,4 +1,5 @@
-//! Launches a testnet by `node/docs/LAUNCH.md`, on which a stranger follows `node/docs/VALIDATORS.md`.
+//! Launches a testnet by `node/docs/LAUNCH.md`, which strangers join, and on which one of them becomes a validator,
+//! moves and leaves.
 #![cfg(target_os = "linux")]
 
 use crate::page::{Reader, scripts, section};
@@ -8,7 +9,10 @@ use timecoin_harness::{Port, Process, compile_library, has_programs, run, until}
 use timecoin_node::config::read_genesis;
 
 const LAUNCH: &str = include_str!("../../../docs/LAUNCH.md");
-const PAGE: &str = include_str!("../../../docs/VALIDATORS.md");
+const JOIN: &str = include_str!("../../../docs/JOIN.md");
+const VALIDATORS: &str = include_str!("../../../docs/VALIDATORS.md");
+const MOVING: &str = include_str!("../../../docs/MOVING.md");
+const STAKE: &str = include_str!("../../../docs/STAKE.md");
 
 fn no_step(_: &mut Reader, step: &str) {
     panic!("{step}");
@@ -49,6 +53,28 @@ fn launch(faucet_url: &str) -> [Site; 3] {
     founders
 }
 
+fn start_faucet(founder: &mut Site, port: &Port) -> Process {
+    let script = scripts(section(LAUNCH, "Start the faucet"))[0];
+    let faucet = format!("exec timed faucet --rpc $TIME_CLI_RPC --listen {}", port.address());
+    let mut faucet = Process::start(&mut founder.shell(&script.replace("timed faucet", &faucet)));
+    assert_eq!(faucet.line().unwrap(), format!("faucet http://{}", port.address()));
+    faucet
+}
+
+fn wait_as_a_reader(reader: &mut Reader, step: &str) {
+    let mut shows = |script: &str| run(&mut reader.shell(script));
+    if step == "connected" {
+        let list = "time-cli --json --cookie new-node/data/rpc.cookie masternodelist";
+        let are_connected = |list: Value| list.as_array().unwrap().iter().all(|entry| entry["connected"] == true);
+        return until("all validators", || are_connected(shows(list).json()));
+    }
+    assert_eq!(step, "funded");
+    until("the money", || shows("timed validator status --config my-node/config.toml").out.contains("Next: bond"));
+    // The page describes a network that has rule set 3.
+    let info = "time-cli --json --cookie my-node/data/rpc.cookie getblockchaininfo";
+    until("rule set 3", || shows(info).json()["rules"]["set"].as_u64() >= Some(3));
+}
+
 #[test]
 fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     if !has_programs(&["curl"]) {
@@ -57,29 +83,35 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     let port = Port::reserve();
     let url = format!("http://{}", port.address());
     let [founder, ..] = &mut launch(&url);
-    let script = scripts(section(LAUNCH, "The faucet"))[0];
-    let faucet = format!("exec timed faucet --rpc $TIME_CLI_RPC --listen {}", port.address());
-    let mut faucet = Process::start(&mut founder.shell(&script.replace("timed faucet", &faucet)));
-    assert_eq!(faucet.line().unwrap(), format!("faucet {url}"));
+    let faucet = start_faucet(founder, &port);
+    founder.follow(section(LAUNCH, "Check that it worked"), no_step);
+    // The faucet pays each IP address once a day, and all readers here have the same.
+    drop(faucet);
+    founder.run("rm faucet.txt.claims");
+    let _faucet = start_faucet(founder, &port);
 
     let page = founder.output("curl -s http://$TIMED_WEB__LISTEN/network");
-    let mut stranger = machine();
-    for (variable, before) in [("MULTIADDR", "--bootstrap "), ("HASH", "--genesis-hash ")] {
-        stranger.run(&format!("export {variable}={}", word_after(&page, before)));
-    }
     assert!(page.contains(&format!("href=\"{url}\"")), "{page}");
-    stranger.run(&format!("export FAUCET_URL={url}"));
-    stranger.follow(PAGE, |reader, step| {
-        let mut shows = |script: &str| run(&mut reader.shell(script));
-        if step == "connected" {
-            let list = "time-cli --json --cookie new-node/data/rpc.cookie masternodelist";
-            let are_connected = |list: Value| list.as_array().unwrap().iter().all(|entry| entry["connected"] == true);
-            return until("all validators", || are_connected(shows(list).json()));
+    let newcomer = || {
+        let mut site = machine();
+        for (variable, before) in [("MULTIADDR", "--bootstrap "), ("HASH", "--genesis-hash ")] {
+            site.run(&format!("export {variable}={}", word_after(&page, before)));
         }
-        assert_eq!(step, "funded");
-        until("the money", || shows("timed validator status --config my-node/config.toml").out.contains("Next: bond"));
-        // The page describes a network that has rule set 3.
-        let info = "time-cli --json --cookie my-node/data/rpc.cookie getblockchaininfo";
-        until("rule set 3", || shows(info).json()["rules"]["set"].as_u64() >= Some(3));
-    });
+        site.run(&format!("export FAUCET_URL={url}"));
+        site
+    };
+    let mut follower = newcomer();
+    follower.follow(JOIN, no_step);
+    let settings = follower.output("timed config show --config my-node/config.toml");
+    assert!(settings.contains("keep_epochs = 12"), "{settings}");
+    drop(follower);
+
+    let mut stranger = newcomer();
+    stranger.follow(VALIDATORS, wait_as_a_reader);
+    stranger.follow(section(MOVING, "To another machine"), no_step);
+    // An upgrade is a restart.
+    stranger.stop("new-node");
+    stranger.start("new-node");
+    stranger.until("timed healthcheck --config new-node/config.toml", |said| said == "ready: ok");
+    stranger.follow(&section(STAKE, "Leaving").replace("my-node", "new-node"), wait_as_a_reader);
 }

@@ -1,15 +1,13 @@
 //! Old mainnets and forks (`SPEC.md` T-2 to T-4).
 
-use super::OPERATIONS;
 use super::site::{LONG, Site, command_in, time, toml_block, word_after};
-use crate::page::section;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_testkit::{bond, devnet};
 
 /// Adds a checkpoint to the configuration of a node, with the line from the page.
 fn add_checkpoint(site: &Site, node: &str, checkpoint: &str) {
-    let line = toml_block(section(OPERATIONS, "Checkpoints")).replace("HEIGHT:HASH:TIME_MS", checkpoint);
+    let line = toml_block(include_str!("../../../docs/CHECKPOINTS.md")).replace("HEIGHT:HASH:TIME_MS", checkpoint);
     site.paste(node, "[network]", &line);
 }
 

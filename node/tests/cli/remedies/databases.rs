@@ -1,6 +1,5 @@
 //! Damaged databases, and files that only look damaged (`SPEC.md` D-22).
 
-use super::OPERATIONS;
 use super::site::{SHORT, START, Site, command_in};
 use crate::page::section;
 
@@ -29,7 +28,8 @@ fn a_validator_votes_again_after_the_repair_of_either_database() {
     site.stop("my-node");
     site.damage("my-node/data/ledger.redb", 4_096);
     // `verify` ends with 4 here, and the reader goes on to the next line.
-    let page = section(OPERATIONS, "A damaged database").replace("```sh\n", "```sh\nset +e\n");
+    let page = section(include_str!("../../../docs/TROUBLESHOOTING.md"), "A damaged database")
+        .replace("```sh\n", "```sh\nset +e\n");
     site.follow(&page, |_, step| panic!("{step}"));
     assert!(site.ran.out.ends_with("the node can start\n"), "{}", site.ran.out);
     site.start("my-node");

@@ -1,6 +1,5 @@
 //! Validator keys and vote histories that are missing, damaged, retired or those of another.
 
-use super::OPERATIONS;
 use super::site::{SHORT, START, Site, command_in};
 use crate::page::section;
 
@@ -9,7 +8,7 @@ fn a_validator_is_restored_from_the_backup_of_its_key() {
     let mut site = Site::pair(SHORT);
     site.kill("my-node");
     site.run("mkdir backup; cp my-node/validator.key backup/; rm -r my-node");
-    site.follow(section(OPERATIONS, "Restore a validator"), |_, step| panic!("{step}"));
+    site.follow(section(include_str!("../../../docs/BACKUP.md"), "Restore a validator"), |_, step| panic!("{step}"));
     assert_eq!(site.ask("new-node", "masternodestatus")["validator"], site.key("backup").to_string());
 }
 

@@ -1,4 +1,4 @@
-//! Runs each section of `node/docs/KEYS.md` verbatim, on a network of its own.
+//! Runs the sections of `node/docs/KEYS.md` verbatim, each on a network of its own. `node/debian/test` runs the encryption.
 
 use super::site::{FUNDS, LONG, SHORT, Site, time};
 use crate::page::{Reader, section};
@@ -14,7 +14,7 @@ const PAGE: &str = include_str!("../../../docs/KEYS.md");
 /// Returns a network on which the reader has followed the introduction.
 fn site() -> Site {
     let mut site = Site::with_wallet(SHORT);
-    site.follow(section(PAGE, "Leaked, lost and old keys"), no_step);
+    site.follow(section(PAGE, "Validator keys"), no_step);
     site
 }
 
@@ -63,7 +63,7 @@ fn a_founder_with_a_leaked_key_does_not_leave_the_vote_to_an_absent_stranger_v_8
     // No weight fades under this rule set, however slow the test is.
     site.environment.insert("TIMED_CONSENSUS__RULES_MAX".into(), "2".into());
     site.start("my-node");
-    site.follow(section(PAGE, "Leaked, lost and old keys"), no_step);
+    site.follow(section(PAGE, "Validator keys"), no_step);
     site.await_height("my-node", 5);
     site.refused("time-cli unbond", 2, &["have 100 % of the voting weight", "Nothing was sent", "--force"]);
     assert!(site.output("time-cli unbond --force --unsigned forced 2>&1").contains("the chain halts"));
@@ -92,7 +92,7 @@ fn founders_that_withdraw_within_one_block_are_refused_too_v_8() {
     site.start("my-node");
     site.start("second");
     site.await_height("my-node", 1);
-    site.follow(section(PAGE, "Leaked, lost and old keys"), no_step);
+    site.follow(section(PAGE, "Validator keys"), no_step);
     site.run("time-cli unbond --validator-key second/validator.key");
     site.refused("time-cli unbond --validator-key my-node/validator.key", 2, &["have 100 % of the voting weight"]);
 }

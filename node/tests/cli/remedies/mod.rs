@@ -16,5 +16,3 @@ mod rpc;
 mod running;
 pub mod site;
 mod snapshots;
-
-const OPERATIONS: &str = include_str!("../../../docs/OPERATIONS.md");

@@ -1,11 +1,11 @@
 //! Ports, peers, passwords and the files of a release.
 
-use super::OPERATIONS;
 use super::site::{Site, command_in, toml_block, word_after};
 use crate::page::{scripts, section};
 use std::net::TcpListener;
 use timecoin_harness::has_programs;
 
+const MONITORING: &str = include_str!("../../../../docker/monitoring/README.md");
 const UPGRADES: &str = include_str!("../../../docs/UPGRADES.md");
 
 #[test]
@@ -63,7 +63,7 @@ fn a_node_without_peers_joins_through_the_current_address() {
 #[test]
 fn the_example_for_watched_validators_can_be_pasted() {
     let mut site = Site::of(&["my-node", "partner"]);
-    let line = toml_block(section(OPERATIONS, "Monitoring"));
+    let line = toml_block(section(MONITORING, "Watching validators by name"));
     let keys = ["my-node", "partner"].map(|node| format!("={}", site.key(node)));
     site.paste("my-node", "[metrics]", &line.replacen("=KEY", &keys[0], 1).replacen("=KEY", &keys[1], 1));
     assert!(site.output("timed config show --config my-node/config.toml").contains(&format!("partner{}", keys[1])));
@@ -74,7 +74,7 @@ fn the_example_for_watched_validators_can_be_pasted() {
 #[test]
 fn the_recipe_for_prometheus_opens_the_metrics_to_other_addresses() {
     let (mut site, port) = (Site::with_wallet(super::site::LONG), timecoin_harness::Port::reserve());
-    let page = section(include_str!("../../../../docker/monitoring/README.md"), "With your own Prometheus and Grafana");
+    let page = section(MONITORING, "With your own Prometheus and Grafana");
     let port = port.address().port().to_string();
     let setting = toml_block(page).replace("24102", &port).replace([' ', '"'], "");
     site.stop("my-node");

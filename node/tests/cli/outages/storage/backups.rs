@@ -15,7 +15,7 @@ const COPY: &str = "mkdir -p -m 700 backup
 
 /// Returns a script of the manual.
 fn page(part: usize) -> &'static str {
-    let page = section(include_str!("../../../../docs/OPERATIONS.md"), "Back up an archive");
+    let page = section(include_str!("../../../../docs/BACKUP.md"), "Back up an archive");
     scripts(page)[part]
 }
 

@@ -1,4 +1,4 @@
-//! Damages a random byte or sector of a stopped follower, and applies the remedy of OPERATIONS.md.
+//! Damages a random byte or sector of a stopped follower, and applies the remedy of TROUBLESHOOTING.md.
 
 use super::{Chain, Layout};
 use serde_json::{Value, json};

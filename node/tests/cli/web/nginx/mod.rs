@@ -1,4 +1,4 @@
-//! The recipe `config/nginx.conf` works, with the node settings of OPERATIONS.md. Skipped if nginx is
+//! The recipe `config/nginx.conf` works, with the node settings of NGINX.md. Skipped if nginx is
 //! not installed. Only Linux has all of 127.0.0.0/8 as source addresses.
 #![cfg(target_os = "linux")]
 

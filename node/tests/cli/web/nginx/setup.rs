@@ -16,7 +16,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
 const RECIPE: &str =
     concat!(include_str!("../../../../../config/nginx.conf"), include_str!("../../../../../config/nginx-wallet.conf"));
-const MANUAL: &str = include_str!("../../../../docs/OPERATIONS.md");
+const MANUAL: &str = include_str!("../../../../docs/NGINX.md");
 /// The host name in the recipe.
 const NAME: &str = "node.example.org";
 
@@ -111,8 +111,7 @@ impl Proxied {
 fn start_node(home: &Path, arguments: &[&str]) -> Node {
     run(command(env!("CARGO_BIN_EXE_timed")).args(["init", "--validators=1", "--output=net"]).current_dir(home)).ok();
     remove_bootstrap(&home.join("net/node-1/genesis.toml"));
-    let section = MANUAL.split_once("### Behind nginx").unwrap().1;
-    let settings = section.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
+    let settings = MANUAL.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
     let config = format!("[validator]\nkey_file = \"validator.key\"\n{}", settings.replace(":24104", ":0"));
     std::fs::write(home.join("net/node-1/config.toml"), config).unwrap();
     Node::start(Node::command(&home.join("net/node-1")).args(arguments))
