@@ -50,9 +50,10 @@ fn prepare(block: &str) -> String {
 }
 
 /// Returns a script that recreates the container of `run_line` twice, and compares its wallet and validator key. The
-/// first container has no volume for them, so the page's commands have to carry them over.
+/// first container has no volume for them, so the manual's commands have to carry them over.
 fn upgrades_of_single(run_line: &str) -> String {
-    let in_page = |start: &str| PAGE.split('`').find(|command| command.starts_with(start)).unwrap();
+    let page = include_str!("../../../node/docs/OLDER-VERSIONS.md");
+    let in_page = |start: &str| page.split('`').find(|command| command.starts_with(start)).unwrap();
     let (save, restore) = (in_page("(umask 077; docker cp"), in_page("docker cp - "));
     let restart = in_page("docker restart");
     let without_volume = run_line.replace("-v timecoin-single-keys:/keys", "");
