@@ -86,7 +86,7 @@ fn the_rehearsal_of_a_shop_works_on_the_second_day_too() {
     let (_, page) = SHOP.split_once("## Create the wallet").unwrap();
     let page = page.replace("time-cli pay", "time-cli pay --dev");
     for _day in 1..=2 {
-        let mut dev = rehearse(&mut site);
+        let dev = rehearse(&mut site);
         let port = Port::reserve();
         drop(follow(&mut site, &page, &port));
         std::fs::remove_file(site.path("booked.txt")).unwrap();
