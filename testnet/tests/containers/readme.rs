@@ -91,7 +91,8 @@ fn follow_guide(reader: &Reader) {
             poll(|| {
                 let shown =
                     reader.run(&if may_repeat { format!("{} || true", block.trim_end()) } else { block.to_owned() });
-                if output.split('…').all(|part| shown.contains(part)) {
+                // Colours may stand between the parts of a line.
+                if output.split(['…', ',']).all(|part| shown.contains(part)) {
                     return Ok(());
                 }
                 let difference = format!("{block}\nshows: {shown}\nand not: {output}");

@@ -3,7 +3,7 @@
 #![cfg(target_os = "linux")]
 
 use crate::page::{Reader, scripts, section};
-use crate::remedies::site::{Site, word_after};
+use crate::remedies::site::{Site, command_in, word_after};
 use serde_json::Value;
 use timecoin_harness::{Port, Process, compile_library, has_programs, run, until};
 use timecoin_node::config::read_genesis;
@@ -83,8 +83,13 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     let port = Port::reserve();
     let url = format!("http://{}", port.address());
     let [founder, ..] = &mut launch(&url);
+    founder.follow(section(LAUNCH, "Start an archive"), no_step);
+    founder.await_blocks("archive");
+    founder.stop("archive");
     let faucet = start_faucet(founder, &port);
     founder.follow(section(LAUNCH, "Check that it worked"), no_step);
+    let payee = founder.output("time-cli address");
+    founder.run(&command_in(LAUNCH.rsplit("```").next().unwrap(), "time-cli").replace("ADDRESS", &payee));
     // The faucet pays each IP address once a day, and all readers here have the same.
     drop(faucet);
     founder.run("rm faucet.txt.claims");
@@ -101,9 +106,12 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
         site
     };
     let mut follower = newcomer();
-    follower.follow(JOIN, no_step);
+    // A reader may repeat a step.
+    follower.follow(section(JOIN, "Create the node"), no_step);
+    follower.run(scripts(JOIN)[1]);
+    follower.follow(JOIN.split_once("## Start it").unwrap().1, no_step);
     let settings = follower.output("timed config show --config my-node/config.toml");
-    assert!(settings.contains("keep_epochs = 12"), "{settings}");
+    assert!(settings.lines().any(|line| line.split_whitespace().take(2).eq(["node.keep_epochs", "12"])), "{settings}");
     drop(follower);
 
     let mut stranger = newcomer();
