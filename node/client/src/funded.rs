@@ -15,7 +15,6 @@ use crate::{Chain, Error};
 use std::path::PathBuf;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::hash::GenesisHash;
 
 /// Number of addresses up to which a call names them all. That costs less than a further round trip.
 pub(crate) const FEW_ADDRESSES: usize = 128;
@@ -35,6 +34,12 @@ pub(crate) enum Recheck {
 /// An address in the cache: its prefix, the first block that the row may not reflect, and its spendable units if it
 /// has money of any kind.
 type Row = (u64, u64, Option<u64>);
+
+/// The file of the cache: the height and time of a block that the rows do not go beyond, and the rows.
+///
+/// The block tells whether they are of the node's chain. A genesis hash could not, since a testnet may be reset with the
+/// same genesis.
+type Cache = (u64, u64, Vec<Row>);
 
 /// The addresses of a list that may have a transaction in the pool or in recent blocks.
 pub(crate) struct Active {
@@ -104,8 +109,10 @@ impl Chain {
             && rows != stored
             && self.reach(height).await.is_ok()
         {
+            let block = self.trusted();
+            let cache: Cache = (block.height.0, block.time_ms, rows);
             // The directory may be read-only.
-            let _ = self.host().write(file, hex::encode(encode(&(self.network().genesis_hash, rows)))).await;
+            let _ = self.host().write(file, hex::encode(encode(&cache))).await;
         }
         Ok(survey)
     }
@@ -113,11 +120,12 @@ impl Chain {
     /// Reads the cache. Owners that it lacks get a row that reflects no block.
     async fn cached_rows(&self, file: PathBuf, owners: &[Owner]) -> Vec<Row> {
         let text = self.host().read(file).await.ok().flatten().unwrap_or_default();
-        let fits = |(genesis, rows): &(GenesisHash, Vec<Row>)| {
-            *genesis == self.network().genesis_hash
-                && rows.iter().zip(owners).all(|(row, owner)| row.0 == prefix(&owner.0))
+        let fits = |(_, _, rows): &Cache| rows.iter().zip(owners).all(|(row, owner)| row.0 == prefix(&owner.0));
+        let mut rows = match from_hex(&text).filter(fits) {
+            Some((height, time_ms, rows)) if self.client().has_block(height, time_ms).await => rows,
+            _ => Vec::new(),
         };
-        let mut rows = from_hex(&text).filter(fits).map(|(_, rows)| rows).unwrap_or_default();
+
         rows.extend(owners.iter().skip(rows.len()).map(|owner| (prefix(&owner.0), 0, None)));
         rows
     }

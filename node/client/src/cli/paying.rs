@@ -141,7 +141,7 @@ fn shown(PayFailure { error, cause }: PayFailure, output: Output) -> Error {
         output.warn(&error.to_string());
         return *cause;
     }
-    cause.hint().iter().for_each(|hint| output.note(hint));
+    cause.hint().iter().for_each(|hint| output.warn(hint));
     error
 }
 

@@ -16,6 +16,7 @@ use crate::safeguard::{Safeguard, is_removed};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::TransactionBody;
 
@@ -27,6 +28,9 @@ const SAVE_AFTER: usize = 50;
 struct Progress {
     /// Height of the first block that was not searched.
     next: u64,
+    /// Number of the wallet's first addresses for which `next` holds. Versions up to 0.5.0 do not record it.
+    #[serde(default)]
+    addresses: usize,
     /// The first block of the last node that lacked some, or 0.
     lacks_below: u64,
     /// The proven payments of copies, sorted, by the keys of the orders that they fit.
@@ -151,18 +155,34 @@ impl Search<'_> {
     }
 
     async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Fits, Error> {
-        let chain = &self.wallet.chain;
-        let mut listing = self.list(progress.next).await?;
+        let chain = &self.wallet.chain; // A copy may have paid from a later address.
+        let owners = self.wallet.keys.owners(self.addresses + GAP);
+        let mut listing = self.list(&owners, progress.next).await?;
         if listing.first_block() < progress.lacks_below {
             // This node has blocks that an earlier one lacked.
             progress = Progress { payments: progress.payments, ..Progress::default() };
-            listing = self.list(0).await?;
+            listing = self.list(&owners, 0).await?;
         }
-        let gap = chain.ensure_complete(&listing, progress.next, 0).await.err();
+        let mut gap = chain.ensure_complete(&listing, progress.next, 0).await.err();
+        let mut next = progress.next.max(chain.complete_up_to(&listing).saturating_add(1));
+        // Addresses that were found or handed out since have not been searched in the earlier blocks.
+        let added = owners.get(progress.addresses..).filter(|added| progress.next > 0 && !added.is_empty());
+        if let Some(added) = added {
+            let mut earlier = self.list(added, 0).await?;
+            if let Err(lack) = chain.ensure_complete(&earlier, 0, 0).await {
+                progress.lacks_below = progress.lacks_below.max(earlier.first_block());
+                // The gap limit moves with each new address. Only addresses in use are worth a warning.
+                gap = gap.or((self.addresses > progress.addresses).then_some(lack));
+            }
+            next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
+            listing.entries.append(&mut earlier.entries);
+        }
+
         if gap.is_some() {
             progress.lacks_below = progress.lacks_below.max(listing.first_block());
         }
-        let is_worth_saving = gap.is_some() || listing.entries.len() >= SAVE_AFTER || self.has_many_addresses();
+        let is_worth_saving =
+            gap.is_some() || added.is_some() || listing.entries.len() >= SAVE_AFTER || self.has_many_addresses();
         let doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
@@ -182,7 +202,8 @@ impl Search<'_> {
         let tip = listing.view.info.blocks.0;
         // An invented height would hide later blocks for good.
         if (is_worth_saving || !finals.is_empty()) && chain.reach(tip).await.is_ok() {
-            progress.next = progress.next.max(chain.complete_up_to(&listing).saturating_add(1));
+            progress.next = next;
+            progress.addresses = owners.len();
             chain.host().write(self.wallet.journal.copies_file(), json!(progress).to_string()).await?;
         }
         let mut bodies = chain.bodies(&pending, Presence::Expected).await?.into_iter().flatten();
@@ -202,12 +223,10 @@ impl Search<'_> {
         self.addresses + GAP > FEW_ADDRESSES
     }
 
-    async fn list(&self, from: u64) -> Result<Listing, Error> {
+    async fn list(&self, owners: &[Owner], from: u64) -> Result<Listing, Error> {
         // Only a list with a first block is narrowed to the active addresses.
         let from = from.max(self.has_many_addresses().into());
-        // A copy may have paid from a later address.
-        let owners = self.wallet.keys.owners(self.addresses + GAP);
-        self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(&owners, Extent::ALL) }).await
+        self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(owners, Extent::ALL) }).await
     }
 
     /// Returns the final and the pending spends of which the journal knows no order, oldest first.

@@ -100,6 +100,12 @@ impl Client {
         Some(CommittedHeader::of(entry).ok()?.header.time_ms)
     }
 
+    /// Returns whether the node has a block of this height and time. A node that lags gets a moment to catch up.
+    pub(crate) async fn has_block(&self, height: u64, time_ms: u64) -> bool {
+        let answer = self.ask_expecting(HEADERS, json!([height, 1])).await;
+        answer.and_then(|[entry]: [_; 1]| CommittedHeader::of(entry)).is_ok_and(|entry| entry.header.time_ms == time_ms)
+    }
+
     /// Returns the next headers on the way from a trusted height to `goal`. Nodes up to 0.4.0 suggest none.
     pub(crate) async fn header_path(&self, trusted: Height, goal: Height) -> Result<Vec<SignedHeader>, RpcFailure> {
         let method = "getheaderpath";

@@ -82,10 +82,8 @@ impl RpcFailure {
     pub(super) fn may_lack_method(&self) -> bool {
         match self {
             Self::Refused(rejection) => !matches!(rejection.refusal(), Refusal::RateLimited { .. }),
-            Self::Forbidden { .. } => true,
-            Self::Unreachable { why, .. } => ["400", "404", "405", "500", "501"]
-                .iter()
-                .any(|status| why.ends_with(&format!("(HTTP status {status})"))),
+            Self::Access { .. } | Self::Forbidden { .. } => true,
+            Self::Unreachable { why, .. } => why.contains("(HTTP status ") && !why.ends_with("(HTTP status 429)"),
             _ => false,
         }
     }

@@ -2,11 +2,11 @@
 
 use crate::shop::net::{Net, RICH, SHOP, TIME, by};
 use crate::shop::proxy::{forward, liar, respond, serve, unknown_method};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use timecoin_harness::{Port, Process, heavy};
+use timecoin_harness::{Port, Process, command, heavy, run, until};
 
 /// Returns a node that counts the addresses which it is asked about, and the count.
 fn counting(net: &Net) -> (String, Arc<AtomicUsize>) {
@@ -172,13 +172,61 @@ fn a_wrong_or_damaged_cache_and_an_older_node_cost_no_money() {
     assert_eq!(whole_time(&net, "--keystore shop balance --search"), 35);
 }
 
+/// Regression test: the search for payments of copies went on at its last block, also for addresses that it had never covered.
+#[test]
+fn a_copy_finds_an_earlier_payment_from_an_address_that_it_learns_of_later() {
+    let _permit = heavy();
+    let net = Net::new();
+    net.send(RICH, &shop(&net, 40)[1], "10");
+    for backup in ["backup", "older"] {
+        run(command("sh").args(["-ec", "cp shop $0; cp -R shop.state $0.state", backup]).current_dir(&net.home)).ok();
+    }
+    let far = net.cli("--keystore shop address new --count 300").ok().out;
+    net.send(RICH, far.lines().last().unwrap(), "2000");
+    let payee = net.address(SHOP);
+    let order = format!("send {payee} 500 --id large");
+    let txid = net.cli(&format!("--keystore shop {order}")).ok().first_line();
+    net.await_empty_pool();
+    for (backup, amount) in [("backup", 1), ("older", 2)] {
+        net.cli(&format!("--keystore {backup} send {payee} {amount} --id small")).ok();
+        if backup == "older" {
+            // Version 0.5.0 records no number of addresses.
+            let network = net.path("older.state").read_dir().unwrap().map(|entry| entry.unwrap().path());
+            let file = network.map(|directory| directory.join("copies.json")).find(|file| file.exists()).unwrap();
+            let mut progress: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+            progress.as_object_mut().unwrap().remove("addresses").unwrap();
+            std::fs::write(file, progress.to_string()).unwrap();
+        }
+        net.cli(&format!("--keystore {backup} balance --search")).ok();
+        net.cli(&format!("--keystore {backup} {order}")).fails_with(&format!("has made an equal payment, {txid}"));
+    }
+    assert_eq!(net.money(&payee), 503 * TIME);
+}
+
+/// Regression test: the cache hid the deposits that the new chain had below the cached height.
+#[test]
+fn the_cache_of_funded_addresses_ends_with_the_reset_of_a_testnet() {
+    let _permit = heavy();
+    let [before, after] = Net::twins();
+    let addresses = shop(&before, 200);
+    after.send(RICH, &addresses[20], "7");
+    after.await_empty_pool();
+    let height = |net: &Net| net.call("getblockcount", json!([])).as_u64().unwrap();
+    let deposited = height(&after);
+    until("a later block of the first chain", || height(&before) > deposited);
+    before.send(RICH, &addresses[150], "100");
+    assert_eq!(whole_time(&before, "--keystore shop balance"), 100);
+    let node = format!("--rpc {} --cookie {}", after.url(), after.cookie().display());
+    assert_eq!(whole_time(&before, &format!("{node} --keystore shop balance")), 7);
+}
+
 #[test]
 fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_no_command() {
     let net = Net::new();
     let addresses = shop(&net, 200);
-    net.send(RICH, &addresses[200], "5000");
+    net.send(RICH, &addresses[200], "6000");
     let node = net.port.address();
-    for status in [403, 404, 500] {
+    for status in [401, 403, 404, 422, 500] {
         let gateway = serve(move |stream, head, request| {
             if ["getactivity", "getslashedstake"].iter().any(|new| request.to_string().contains(new)) {
                 return respond(stream, status, &json!("not allowed"));

@@ -1,6 +1,6 @@
 //! A retry that fails names the attempt that may still pay.
 
-use crate::shop::net::{ANN, Net, SHOP, TIME, owner};
+use crate::shop::net::{ANN, Net, SHOP, TIME, by, owner};
 use crate::shop::proxy::{hoarder, liar, refusal};
 use futures::future::{Either, select};
 use serde_json::json;
@@ -34,6 +34,17 @@ fn a_retry_whose_node_fails_names_the_first_attempt() {
         assert_eq!(send(&net.url()).first_line(), txid);
         until("the payment", || net.money(&net.address(number)) == TIME);
     }
+}
+
+/// Regression test: with `--json`, the only advice was to repeat the command, which failed in the same way.
+#[test]
+fn a_failed_retry_keeps_its_advice_in_json() {
+    let net = Net::new();
+    let (hoarder, _) = hoarder(&net);
+    let send = format!("{} send {} 1 --wait 0 --id a", by(ANN), net.address(SHOP));
+    net.cli(&format!("--rpc {hoarder} {send}"));
+    let retry = net.cli(&format!("--json {send} --max-fee 0.00000001"));
+    assert!(retry.code != 0 && retry.err.contains("add --max-fee"), "{}", retry.err);
 }
 
 /// Regression test: the retry said that nothing was sent.
