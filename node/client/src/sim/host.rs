@@ -99,6 +99,10 @@ impl Process {
             _ => Ok(node::serve(&self.world, node, request).await),
         };
         self.world.sleep_ms(5 + self.world.below(60)).await;
+        // Payments and blocks then arrive between the list of active addresses and the questions about them.
+        if request.contains("getactivity") && self.world.state().mishap("slow answer", 3) {
+            self.world.sleep_ms(self.world.below(3_000)).await;
+        }
         let rarity = if request.contains("\"send") { 5 } else { 60 };
         Some(if self.world.state().mishap("answer lost", rarity) { Err("connection reset") } else { reply })
     }
