@@ -20,10 +20,11 @@ pub fn build(programs: &Path, tag: &str) {
     run(Command::new("docker").env("DOCKER_BUILDKIT", "0").args(["build", "--tag", tag]).arg(context.path()));
 }
 
-/// Returns a directory with a copy of the Compose files, as an ordinary user has cloned them.
+/// Returns a directory with a copy of the Compose files and of the notices for an image, as an ordinary user has cloned them.
 pub fn copy_files() -> tempfile::TempDir {
     let home = tempfile::tempdir().unwrap();
-    run(strictly("cp").args(["-r", ".env", "docker"]).arg(home.path()));
+    let notices = ["LICENSE-APACHE", "LICENSE-MIT", "node/packaging/NOTICES.txt"];
+    run(strictly("cp").args(["-r", "--parents", ".env", "docker"]).args(notices).arg(home.path()));
     std::fs::write(home.path().join("docker/.env"), "").unwrap();
     run(Command::new("chown").args(["-R", "1000:1000"]).arg(home.path()));
     home
