@@ -125,7 +125,6 @@ impl Chain {
             Some((height, time_ms, rows)) if self.client().has_block(height, time_ms).await => rows,
             _ => Vec::new(),
         };
-
         rows.extend(owners.iter().skip(rows.len()).map(|owner| (prefix(&owner.0), 0, None)));
         rows
     }

@@ -155,7 +155,8 @@ impl Search<'_> {
     }
 
     async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Fits, Error> {
-        let chain = &self.wallet.chain; // A copy may have paid from a later address.
+        let chain = &self.wallet.chain;
+        // A copy may have paid from a later address.
         let owners = self.wallet.keys.owners(self.addresses + GAP);
         let mut listing = self.list(&owners, progress.next).await?;
         if listing.first_block() < progress.lacks_below {
@@ -177,7 +178,6 @@ impl Search<'_> {
             next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
             listing.entries.append(&mut earlier.entries);
         }
-
         if gap.is_some() {
             progress.lacks_below = progress.lacks_below.max(listing.first_block());
         }
