@@ -9,6 +9,7 @@ use super::ledger::{KEYS, Ledger, TIME, own, pay};
 use super::node::Mode;
 use super::world::World;
 use crate::payer::SALTS;
+use crate::rpc::from_hex;
 use crate::wallet::Payment;
 use crate::{Chain, Error, Observer, Order, Paid, Stage, Trust, Wallet};
 use futures::future::join;
@@ -129,12 +130,29 @@ impl Copies<'_> {
                 self.world.state().common_salt = common_salt;
                 Box::pin(join(self.pay(one, "first"), self.pay(other, "second"))).await;
                 self.world.state().common_salt = None;
+                self.note_saved_twin(one, "first", other);
+                self.note_saved_twin(other, "second", one);
                 return;
             }
             6 | 7 => self.order(None),
             _ => self.order(whole),
         };
         self.pay(order, self.machine()).await;
+    }
+
+    /// Notes that the command of `order` has saved the transaction that its `rival` has sent, with the same salt. If it
+    /// was killed before sending, only its journal shows that.
+    fn note_saved_twin(&self, order: usize, machine: &str, rival: usize) {
+        let (state, salts) = (self.world.state(), self.salts.borrow());
+        let lines = state.files.iter().filter(|(path, _)| path.starts_with(machine)).flat_map(|(_, text)| text.lines());
+        for saved in lines.filter_map(from_hex::<Transaction>) {
+            if let Some(attempt) = self.attempts.borrow_mut().get_mut(&saved.txid())
+                && attempt.order == rival
+                && !salts[&rival].is_disjoint(&salts[&order])
+            {
+                attempt.equal_order = Some(order);
+            }
+        }
     }
 
     /// Returns the heights of the payments of an order alone, and whether each may be a second one.
