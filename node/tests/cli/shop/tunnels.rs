@@ -102,6 +102,17 @@ fn a_node_within_reach_answers_whatever_the_proxy_does() {
 }
 
 #[test]
+fn a_silent_proxy_is_named_when_the_wallet_turns_to_the_next_node() {
+    let ((net, public), closed) = (public_net(), Port::reserve());
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = silent.local_addr().unwrap();
+    let line =
+        format!("--rpc http://{HOST}:{},http://{} {} balance", closed.address().port(), public.address(), by(ANN));
+    let ran = run(&mut behind(&net, &format!("http://{proxy}"), &line)).ok();
+    assert!(ran.err.contains(&format!("through the proxy {proxy}")), "{}", ran.err);
+}
+
+#[test]
 fn a_proxy_gets_no_secret_and_a_failure_names_it_without_its_own() {
     let (net, closed) = (Net::new(), Port::reserve());
     let proxy = Relay::start(net.port.address(), 403);

@@ -271,7 +271,8 @@ impl Client {
         match select(reply, hangs).await {
             Either::Left((reply, _)) => reply,
             Either::Right((failure, _)) => {
-                self.host.notify(&format!("the node at {} hangs; asking the next", self.url_at(turn)));
+                // The failure names the cause, which may be a silent proxy and not the node.
+                self.host.notify(&format!("{failure}; asking the next node"));
                 Err(failure)
             }
         }
