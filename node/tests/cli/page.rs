@@ -145,7 +145,12 @@ impl Reader {
             return self.run(last);
         }
         let exports = script.lines().filter_map(|line| line.strip_prefix("export ")?.split_once('='));
-        self.environment.extend(exports.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        for (name, value) in exports {
+            let is_computed = value.starts_with("$(");
+            let value =
+                if is_computed { run(&mut self.shell(&format!("printf %s {value}"))).out } else { value.into() };
+            self.environment.insert(name.to_owned(), value);
+        }
         self.ran = run(&mut self.shell(script));
         // `timed healthcheck` exits with 1 until the node is ready; `expect` waits for the right
         // output.

@@ -36,7 +36,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "HASH|FILE", env = "TIME_CLI_GENESIS", global = true, help_heading = "Node")]
     pub genesis: Option<String>,
     /// A recent block from a source that you trust. A mainnet needs one after a long pause.
-    #[arg(long, value_name = "HEIGHT:HASH:TIME_MS", global = true, help_heading = "Node")]
+    #[arg(long, value_name = "HEIGHT:HASH:TIME_MS", env = "TIME_CLI_TRUST", global = true, help_heading = "Node")]
     pub trust: Option<Checkpoint>,
     /// The timeout of a call, if the command has a time limit that is shorter than the usual one.
     #[arg(skip)]

@@ -1,12 +1,18 @@
-//! Follows `node/docs/SHOP.md` and `node/docs/PAYOUTS.md`, with a node of one's own and as a rehearsal.
+//! Follows `node/docs/SHOP.md` and `node/docs/PAYOUTS.md`, with a node of one's own, on a mainnet, and as a rehearsal.
 #![cfg(unix)]
 
-use crate::remedies::site::{LONG, Site};
+use crate::remedies::site::{FUNDS, LONG, Site, time, toml_block, word_after};
 use timecoin_harness::{Dev, Port, Process, has_programs};
 use timecoin_node::config::read_genesis;
+use timecoin_node::wallet::read_address;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::transaction::{Lock, Output};
+use timecoin_testkit::{bond, devnet};
 
 const SHOP: &str = include_str!("../../../docs/SHOP.md");
 const PAYOUTS: &str = include_str!("../../../docs/PAYOUTS.md");
+const CHECKPOINTS: &str = include_str!("../../../docs/CHECKPOINTS.md");
 const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 /// The command that shows the webhook's last booking.
 const LAST_BOOKING: &str = "tail -n 1 booked.txt";
@@ -43,6 +49,31 @@ fn follow(site: &mut Site, page: &str, port: &Port) -> Vec<Process> {
     jobs
 }
 
+/// Returns the shop's guide, with the network of the running node `founder` in place of the placeholders.
+fn shop_guide(site: &Site) -> String {
+    let hash = read_genesis(&site.path("genesis.toml")).unwrap().hash();
+    let page = SHOP.replace("$MULTIADDR", "MULTIADDR").replace("MULTIADDR", site.address("founder"));
+    page.replace("$HASH", &hash.to_string())
+}
+
+/// Starts a mainnet whose genesis is too old to be trusted, and in which the default wallet has [`FUNDS`].
+fn old_mainnet() -> Site {
+    let validators = ["founder", "second", "third"];
+    let mut site = Site::of(&validators);
+    site.run("time-cli wallet create --network mainnet");
+    let (owner, network) = read_address(&site.output("time-cli address")).unwrap();
+    let bonds = validators.map(|node| bond(site.key(node), time(1_000)));
+    let outputs = bonds.into_iter().chain([Output { amount: Amount(FUNDS), lock: Lock::Address(owner) }]);
+    site.launch(&validators, Genesis { network, ..devnet("old", LONG, outputs) });
+    for node in validators {
+        let said = site.refused(&format!("timed --config {node}/config.toml"), 2, &["hours old"]);
+        site.set(node, "network.checkpoints", vec![word_after(&said, "agree on the last block, add ")]);
+        site.start(node);
+    }
+    site.await_blocks("founder");
+    site
+}
+
 /// Starts `timed dev`, and points the reader's commands to it.
 fn rehearse(site: &mut Site) -> Dev {
     let mut dev = Dev::start(&[]);
@@ -59,9 +90,9 @@ fn a_shop_with_its_own_node_takes_payments_and_pays_out() {
     let mut site = Site::with_wallet(LONG);
     let port = Port::reserve();
     prepare(&mut site);
-    let hash = read_genesis(&site.path("genesis.toml")).unwrap().hash();
-    let page = SHOP.replace("$MULTIADDR", "MULTIADDR").replace("MULTIADDR", site.address("founder"));
-    let _jobs = follow(&mut site, &page.replace("$HASH", &hash.to_string()), &port);
+    // Off a mainnet, the reader skips that command.
+    let page = shop_guide(&site).replace("export TIME_CLI_TRUST=", "# ");
+    let _jobs = follow(&mut site, &page, &port);
 
     // The running watcher gets back in after a restart of the node.
     site.stop("shop-node");
@@ -74,6 +105,28 @@ fn a_shop_with_its_own_node_takes_payments_and_pays_out() {
     for directory in ["shop.progress.state", "shop.json.state", "payouts.json.state"] {
         assert!(site.path(directory).is_dir(), "{directory}");
     }
+}
+
+#[test]
+fn a_shop_on_an_old_mainnet_takes_payments_and_pays_out() {
+    if !has_programs(&["python3"]) {
+        return;
+    }
+    let mut site = old_mainnet();
+    let port = Port::reserve();
+    prepare(&mut site);
+    let customer = site.output("time-cli address");
+    site.run(&format!("export KIND=mainnet\nexport PAYEE={customer}"));
+    let info = site.ask("founder", "getblockchaininfo");
+    let setting = toml_block(CHECKPOINTS).replace("HEIGHT:HASH:TIME_MS", info["checkpoint"].as_str().unwrap());
+    let page = shop_guide(&site).replace("[network]\n", &format!("[network]\n{setting}\n"));
+    let _jobs = follow(&mut site, &page, &port);
+    follow(&mut site, PAYOUTS, &port);
+
+    // A real server lacks the customer's wallet, whose remembered validators `status` would use.
+    let status = "HOME=$(mktemp -d server-XXXXXX) time-cli status $(cat request.txt)";
+    site.refused(&format!("env -u TIME_CLI_TRUST {status}"), 2, &["--trust"]);
+    assert!(site.output(status).starts_with("paid: 2 of 2 TIME"));
 }
 
 #[test]
