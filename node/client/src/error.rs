@@ -3,6 +3,7 @@
 use crate::RpcFailure;
 use crate::exit::Exit;
 use crate::history::date;
+use crate::rpc::checkpoint_hint;
 use crate::wallet::{AmountError, BuildError, PhraseError, RequestError, format_time};
 #[cfg(not(target_family = "wasm"))]
 use crate::wallet::{KeystoreError, PrivateFileError};
@@ -251,13 +252,16 @@ impl Error {
                  this fee, add --max-fee {}",
                 format_time(with_margin(*fee))
             )),
-            Self::Unproven { .. } => Some("ask another node with --rpc".to_owned()),
+            Self::Unproven { why, .. } => Some(checkpoint_hint(why).unwrap_or("ask another node with --rpc").to_owned()),
             Self::OtherNetwork { .. } => Some(
                 "check --rpc. If the network was replaced on purpose, name it with --genesis HASH; a wallet needs that \
                  once, in `time-cli wallet move`"
                     .to_owned(),
             ),
-            Self::TrustExpired => Some("give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS".to_owned()),
+            Self::TrustExpired => Some(
+                "give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS, or in TIME_CLI_TRUST"
+                    .to_owned(),
+            ),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
             Self::PaidByCopy(txid) => Some(format!(
                 "if it was for another order, add --again. To record it for good, repeat its own command with --paid-by {txid}"

@@ -3,7 +3,7 @@
 use super::definition::Definition;
 use super::output::Output;
 use crate::rpc::{CALL_TIMEOUT, UNCHECKED};
-use crate::text::{clean_path, clean_text};
+use crate::text::{clean_path, clean_text, printable};
 use crate::{Client, Error, Trust};
 use clap::Args;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ pub struct NodeArgs {
     pub genesis: Option<String>,
     /// A recent block from a source that you trust. A mainnet needs one after a long pause.
     #[arg(long, value_name = "HEIGHT:HASH:TIME_MS", env = "TIME_CLI_TRUST", global = true, help_heading = "Node")]
-    pub trust: Option<Checkpoint>,
+    trust: Option<String>,
     /// The timeout of a call, if the command has a time limit that is shorter than the usual one.
     #[arg(skip)]
     call_timeout: Option<Duration>,
@@ -78,10 +78,18 @@ impl NodeArgs {
         Ok((Some(file.genesis.hash()), Some(file)))
     }
 
+    /// Returns the block that `--trust` names. It is parsed only here, so that a wrong variable does not also stop the
+    /// commands that need none, such as the one that shows a right value.
+    pub fn checkpoint(&self) -> Result<Option<Checkpoint>, Error> {
+        let Some(text) = &self.trust else { return Ok(None) };
+        let wrong = |error| Error::input(format!("--trust or TIME_CLI_TRUST is '{}', but {error}", printable(text)));
+        clean_text(text).parse().map(Some).map_err(wrong)
+    }
+
     pub fn trust(&self) -> Result<Trust, Error> {
         let (genesis, file) = self.named_network()?;
         let listed = file.iter().flat_map(|file| &file.checkpoints).map(|text| text.parse::<Checkpoint>());
-        let checkpoints: Result<_, _> = listed.chain(self.trust.map(Ok)).collect();
+        let checkpoints: Result<_, _> = listed.chain(self.checkpoint()?.map(Ok)).collect();
         Ok(Trust { genesis, checkpoints: checkpoints.map_err(|error| Error::input(error.to_string()))?, file: None })
     }
 }

@@ -141,7 +141,8 @@ impl VerifyArgs {
                 ));
             }
         })?;
-        let named = Vec::from_iter(self.checkpoints.iter().chain(&node.trust).map(|checkpoint| checkpoint.height));
+        let trusted = node.checkpoint()?;
+        let named = Vec::from_iter(self.checkpoints.iter().chain(&trusted).map(|checkpoint| checkpoint.height));
         if named.iter().any(|height| height.0 > 0)
             && !receipt.path.iter().any(|link| named.contains(&link.header.height))
         {

@@ -116,12 +116,20 @@ impl RpcFailure {
     }
 }
 
+/// Returns advice if a node has failed at the user's checkpoint. Either of the two may be wrong.
+pub(crate) fn checkpoint_hint(why: &str) -> Option<&'static str> {
+    why.contains("the checkpoint").then_some(
+        "check --trust or TIME_CLI_TRUST, and the node's warnings in `time-cli getblockchaininfo`; or ask another node \
+         with --rpc",
+    )
+}
+
 /// Returns the advice for a transport error. The released [`RpcFailure`] holds only its text.
 fn transport_hint(why: &str) -> &'static str {
     if why.to_ascii_lowercase().contains("certificate") {
         "check the host name; for a certificate of a private authority, name its root in SSL_CERT_FILE"
-    } else if why.contains("the checkpoint") {
-        "check --trust, or ask another node with --rpc"
+    } else if let Some(hint) = checkpoint_hint(why) {
+        hint
     } else if why.contains("corrupt message") {
         "this port does not speak TLS; try http://"
     } else if why.contains("(HTTP status 429)") {

@@ -33,6 +33,7 @@ pub use client::Client;
 pub(crate) use client::{Backoff, LAG_WAIT, View};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use client::{CALL_TIMEOUT, UNCHECKED};
+pub(crate) use failure::checkpoint_hint;
 pub use failure::{Rejection, RpcFailure};
 pub(crate) use history::{Dialect, PageRequest, Tip, prefix};
 pub(crate) use refusal::Refusal;

@@ -6,7 +6,7 @@
 use super::route::{Route, Routes};
 use super::tunnel;
 use crate::host::Reply;
-use crate::text::{clean_text, printable, read_text};
+use crate::text::{clean_text, printable, read_text, seconds};
 use crate::{Rejection, RpcFailure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jsonrpsee::core::{BoxError, ClientError};
@@ -151,7 +151,12 @@ impl Endpoint {
                     return Ok(reply);
                 }
                 Err(error) => {
-                    failures.push((route, error.to_string()));
+                    let why = match error {
+                        // The library says "timeout: global".
+                        ureq::Error::Timeout(Timeout::Global) => format!("timeout after {} s", seconds(timeout)),
+                        _ => error.to_string(),
+                    };
+                    failures.push((route, why));
                     // Another route mends neither a node that hangs nor an answer that is too long.
                     if route != Route::Proxy
                         && matches!(error, ureq::Error::Timeout(Timeout::Global) | ureq::Error::BodyExceedsLimit(_))

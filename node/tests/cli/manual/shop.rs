@@ -123,7 +123,7 @@ fn a_shop_on_an_old_mainnet_takes_payments_and_pays_out() {
     let _jobs = follow(&mut site, &page, &port);
     follow(&mut site, PAYOUTS, &port);
 
-    // A real server lacks the customer's wallet, whose remembered validators `status` would use.
+    // Commands remember the validators in the home directory, so only a new one shows that the variable is needed.
     let status = "HOME=$(mktemp -d server-XXXXXX) time-cli status $(cat request.txt)";
     site.refused(&format!("env -u TIME_CLI_TRUST {status}"), 2, &["--trust"]);
     assert!(site.output(status).starts_with("paid: 2 of 2 TIME"));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use timecoin_client::{Chain, Client, Invoice, InvoiceState, Trust};
-use timecoin_harness::{Process, block_on, until};
+use timecoin_harness::{Process, block_on, run, until};
 
 fn checkpoint(net: &Net) -> String {
     net.call("getblockchaininfo", json!([]))["checkpoint"].as_str().unwrap().to_owned()
@@ -70,6 +70,24 @@ fn no_command_accepts_a_contradicted_checkpoint_whatever_the_wallet_remembers() 
     net.cli(&format!("receipt {txid} --output receipt")).ok();
     let verified = net.cli(&format!("{trust} --genesis net/genesis.toml verify receipt")).ok();
     assert!(verified.err.contains("the checkpoint was not checked"), "{}", verified.err);
+}
+
+#[test]
+fn the_variable_may_come_from_an_env_file_and_a_wrong_one_is_named_where_it_matters() {
+    let net = Net::new();
+    let (link, _) = paid_request(&net);
+    net.await_empty_pool();
+    let (right, status) = (checkpoint(&net), format!("status {link}"));
+    let with = |value: &str, line: &str| run(net.command(line).env("TIME_CLI_TRUST", value));
+    for value in [format!("{right}\r"), format!(" \"{right}\" "), String::new()] {
+        assert!(with(&value, &status).first_line().starts_with("paid"), "{value:?}");
+    }
+    let (contradicted, ahead) = (format!("1:{}:1", "ab".repeat(32)), format!("1000000:{}:1", "ab".repeat(32)));
+    for value in ["yesterday", &contradicted, &ahead] {
+        with(value, &status).fails_with("TIME_CLI_TRUST");
+        with(value, "getblockchaininfo").ok();
+        with(value, &format!("--trust {right} {status}")).ok();
+    }
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn a_node_that_throttles_is_asked_again_and_one_that_hangs_is_left() {
     let ran = net
         .cli(&format!("{} {cookies} --rpc http://{},{} balance", by(ANN), hanging.local_addr().unwrap(), net.url()))
         .ok();
-    assert!(ran.err.contains("timeout") && ran.err.contains("; asking the next node"), "{}", ran.err);
+    assert!(ran.err.contains("timeout after 3.0 s; asking the next node"), "{}", ran.err);
 }
 
 #[test]
