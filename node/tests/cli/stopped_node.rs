@@ -56,6 +56,9 @@ fn each_rename_of_an_imported_database_is_synced_before_the_next_d_20() {
     let home = stored_network();
     let import = "snapshot import chain-43.snapshot --genesis net/genesis.toml --data-dir new";
     let mut strace = command("strace");
+    // An event of another thread would split a call's line in two. So strace prints a call only once it has succeeded,
+    // and prints no exits or signals.
+    strace.args(["-z", "-qq", "-e", "signal=none"]);
     strace.args(["-f", "-y", "-o", "calls", "-e", "trace=/^rename,fsync", TIMED]).args(import.split(' '));
     run(strace.current_dir(&home)).ok();
 
