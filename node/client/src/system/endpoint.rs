@@ -11,6 +11,7 @@ use crate::{Rejection, RpcFailure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jsonrpsee::core::{BoxError, ClientError};
 use jsonrpsee::ws_client::{HeaderMap, HeaderValue, PingConfig, WsClient, WsClientBuilder};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
@@ -30,12 +31,19 @@ const ANSWER_BYTES_MAX: u32 = 64 * 1024 * 1024;
 /// Root certificates of the system, or of `SSL_CERT_FILE`. If there are none, Mozilla's are used.
 static ROOTS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
 
+/// Returns the cryptography of TLS.
+#[expect(deprecated, reason = "with a second provider, rustls would have no default in programs that use ring")]
+pub(crate) fn tls_provider() -> Arc<CryptoProvider> {
+    rustls::crypto::ring::default_provider().into()
+}
+
 /// Returns the TLS settings for HTTP requests to a URL.
 pub(crate) fn tls_for(url: &str) -> TlsConfig {
+    let config = TlsConfig::builder().unversioned_rustls_crypto_provider(tls_provider());
     if !url.starts_with("https") || ROOTS.is_empty() {
-        return TlsConfig::default();
+        return config.build();
     }
-    TlsConfig::builder().root_certs(ROOTS.iter().map(|root| Certificate::from_der(root)).into()).build()
+    config.root_certs(ROOTS.iter().map(|root| Certificate::from_der(root)).into()).build()
 }
 
 fn tls_for_socket() -> Result<rustls::ClientConfig, rustls::Error> {
@@ -44,7 +52,7 @@ fn tls_for_socket() -> Result<rustls::ClientConfig, rustls::Error> {
     if roots.is_empty() {
         roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     }
-    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let builder = rustls::ClientConfig::builder_with_provider(tls_provider());
     Ok(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth())
 }
 

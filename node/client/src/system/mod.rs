@@ -8,6 +8,8 @@ mod tunnel;
 
 pub(crate) use endpoint::tls_for;
 pub(crate) use proxy::proxy_for;
+#[cfg(test)]
+pub(crate) use {endpoint::tls_provider, proxy::tunnel_through};
 
 use crate::host::{Claim, Host, News, Reply, Task};
 use crate::rpc::{ADDRESS_SUBSCRIPTION, CALL_TIMEOUT};

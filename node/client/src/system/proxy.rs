@@ -21,8 +21,22 @@ fn choose(scheme: &str, host: &str, port: u16, variable: impl Fn(&str) -> Option
     }
     let own_variable = format!("{scheme}_proxy");
     let settings = values(&own_variable).chain(values("all_proxy"));
-    let mut proxies = settings.filter_map(|setting| Proxy::new(clean_text(&setting)).ok());
+    let mut proxies = settings.filter_map(|setting| tunnel_through(clean_text(&setting)));
     proxies.find(|proxy| matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https))
+}
+
+/// Returns the proxy at `url`, which gets a `CONNECT` also for plain HTTP. Otherwise its refusal would pass for an
+/// answer of the shop or the node.
+pub(crate) fn tunnel_through(url: &str) -> Option<Proxy> {
+    let parsed = Proxy::new(url).ok()?;
+    let mut proxy = Proxy::builder(parsed.protocol()).host(parsed.host()).port(parsed.port()).force_tunnel(true);
+    if let Some(user) = parsed.username() {
+        proxy = proxy.username(user);
+    }
+    if let Some(password) = parsed.password() {
+        proxy = proxy.password(password);
+    }
+    proxy.build().ok()
 }
 
 fn is_loopback(host: &str) -> bool {

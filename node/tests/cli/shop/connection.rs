@@ -34,7 +34,7 @@ pub fn tls_before(net: &Net, server: SocketAddr, name: &str) -> SocketAddr {
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     let earlier = std::fs::read_to_string(net.path("root.pem")).unwrap_or_default();
     std::fs::write(net.path("root.pem"), earlier + &made.cert.pem()).unwrap();
-    let config = ServerConfig::builder_with_provider(crypto::ring::default_provider().into());
+    let config = ServerConfig::builder_with_provider(crypto::aws_lc_rs::default_provider().into());
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config =
         config.with_single_cert(vec![made.cert.der().clone()], made.key_pair.serialize_der().try_into().unwrap());

@@ -124,7 +124,7 @@ async fn a_failed_handshake_is_unavailable_and_names_its_cause() {
     let key = [hex::decode("302e020100300506032b657004220420").unwrap(), vec![7; 32]].concat();
     let key = rustls::crypto::ring::sign::any_eddsa_type(&key.into()).unwrap();
     let certified = rustls::sign::CertifiedKey::new(vec![vec![0; 8].into()], key);
-    let config = rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let config = rustls::ServerConfig::builder_with_provider(crate::system::tls_provider());
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config = Arc::new(config.with_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(certified))));
     let untrusted = listen(move |mut stream| {
@@ -136,7 +136,7 @@ async fn a_failed_handshake_is_unavailable_and_names_its_cause() {
 #[tokio::test]
 async fn a_failing_proxy_is_unavailable_and_named_without_its_password() {
     let (address, requests) = shop("407 Proxy Authentication Required");
-    let proxy = ureq::Proxy::new(&format!("http://ann:secret@{address}")).unwrap();
+    let proxy = crate::system::tunnel_through(&format!("http://ann:secret@{address}")).unwrap();
     let result = webhook("http://shop.invalid", Some(proxy), WAIT_TIMEOUT).deliver("id", &json!({})).await;
     assert_unavailable(result, &format!("through the proxy {address}: CONNECT proxy failed"));
     assert!(requests.recv().unwrap().starts_with("CONNECT shop.invalid:80 "));

@@ -124,7 +124,7 @@ fn certify(home: &Path) -> Arc<ClientConfig> {
     std::fs::write(home.join("privkey.pem"), made.key_pair.serialize_pem()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(made.cert.der().clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(crypto::ring::default_provider().into());
+    let config = ClientConfig::builder_with_provider(crypto::aws_lc_rs::default_provider().into());
     Arc::new(config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots).with_no_client_auth())
 }
 
