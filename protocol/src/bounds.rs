@@ -102,6 +102,15 @@ pub const STATUS_BATCHES_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// milliseconds after its last possible vote (D-15). Blocks may be dated up to 2,000 ms
 /// ahead (B-12); the rest allows for clock skew.
 pub const HISTORY_MARGIN_MS: u64 = 10_000;
+
+/// Returns the age of the last block above which a chain is stale (D-18), in milliseconds. That is ten block intervals,
+/// but at least a minute, since an absent proposer can cost more than ten short ones.
+// Shared with the node's health check, and not part of the API.
+#[doc(hidden)]
+#[must_use]
+pub fn tip_age_ms_max(block_interval_ms: u64) -> u64 {
+    block_interval_ms.saturating_mul(10).max(60_000)
+}
 /// Maximum number of blocks per request (N-5).
 pub const REQUEST_BLOCKS_MAX: usize = 128;
 /// Maximum size of the blocks in a response, in bytes. A single block may exceed it (N-16).

@@ -7,7 +7,7 @@ use super::settled::{Report, Settled};
 use super::summary::Summary;
 use crate::bounds::OUTCOMES_MAX;
 use crate::status::quorum::is_own_quorum;
-use crate::status::signing::Outlook;
+use crate::status::signing::{Outlook, remedy};
 use crate::sync::{Lag, PeerHeights};
 use crate::view::{Arrival, Outcome, PoolEntry, View, ViewEvent};
 use dashmap::Entry;
@@ -225,7 +225,7 @@ impl ViewWriter {
     fn signing(&self, signing: &Signing) {
         match (Outlook { signing: *signing, ..Outlook::of(&self.view) }.reason(), signing) {
             (Some(reason), Signing::Disabled(_)) => {
-                tracing::warn!(target: LOG_TARGET, reason, "signing disabled")
+                tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")
             }
             (Some(reason), _) => tracing::info!(target: LOG_TARGET, reason, "signing not enabled yet"),
             (None, _) => tracing::info!(target: LOG_TARGET, "signing enabled"),

@@ -6,7 +6,7 @@ use crate::clock::{date, date_text};
 use crate::view::View;
 use std::sync::atomic::Ordering;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
-use timecoin_protocol::validator::Height;
+use timecoin_protocol::validator::{Height, Weight};
 
 /// Returns the name of the signing state, and the reason if signing is not enabled.
 pub(crate) fn state(view: &View) -> (&'static str, Option<String>) {
@@ -34,6 +34,10 @@ pub const fn word(signing: &Signing) -> &'static str {
 pub fn reason(signing: &Signing) -> Option<String> {
     match signing {
         Signing::NoKey | Signing::Enabled => None,
+        Signing::Recovering { heard, total } if is_listening(*heard, *total) => Some(
+            "if the last block is old, this node first listens for 10 s for later ones that this key has signed"
+                .to_owned(),
+        ),
         Signing::Recovering { heard, total } => Some(format!(
             "waiting for other validators to report what this key has signed: {} % of the voting weight has answered, more \
              than two thirds are needed",
@@ -41,6 +45,11 @@ pub fn reason(signing: &Signing) -> Option<String> {
         )),
         Signing::Disabled(suspension) => Some(format!("{}; {}", why(suspension.cause), until(suspension))),
     }
+}
+
+/// Returns whether a recovery goes on although a quorum has answered, as it does on a stale chain (D-18).
+const fn is_listening(heard: Weight, total: Weight) -> bool {
+    heard.0 as u128 * 3 > total.0 as u128 * 2
 }
 
 /// Longest wait for the date of a suspension that needs no action, in milliseconds.
@@ -52,14 +61,19 @@ const WAIT_MS_MAX: u64 = 3_600_000;
 pub const fn remedy(signing: &Signing) -> &'static str {
     match signing {
         Signing::NoKey | Signing::Enabled => "Nothing needs to be done.",
+        Signing::Recovering { heard, total } if is_listening(*heard, *total) => "Nothing needs to be done.",
         Signing::Recovering { .. } => {
             "This takes seconds once enough validators can be reached; if too few are connected, \
              `timed healthcheck --verbose` names the missing ones. A validator that is still fetching its own \
              blocks cannot answer; its status says why."
         }
         Signing::Disabled(Suspension { cause: Cause::OwnSignature, .. }) => {
-            "Stop every other node that has this key. Then waiting helps only while blocks are decided; otherwise \
-             follow RECOVERY.md."
+            "Stop every other node that has this key. Waiting helps only while blocks are decided. Otherwise bring the real \
+             vote history with `timed history export` and `import`, which loses nothing. If it is lost, let this node fetch \
+             the last block, stop it, remove its vote history, and vouch with `timed history create --never-signed`. That \
+             forgets final payments that are in no block, and risks a slashing for votes that peers still hold. Or relaunch: \
+             that keeps such payments if an export or a receipt has them, but all nodes and wallets must move. RECOVERY.md \
+             has the steps."
         }
         Signing::Disabled(_) => "Waiting helps only while blocks are decided; otherwise follow RECOVERY.md.",
     }
@@ -140,7 +154,7 @@ pub const fn why(cause: Cause) -> &'static str {
         Cause::OlderThanBlocks => "the vote history is older than the blocks: the key may have voted since",
         Cause::NewerThanBlocks => "the blocks are older than the vote history and are fetched again",
         Cause::OwnSignature => {
-            "another validator holds a signature of this key that is not in its vote history: the history is old, or \
+            "a peer holds a signature of this key that is not in its vote history: the history is old, or \
              the key is in use on another node, which must be stopped"
         }
     }
@@ -171,7 +185,7 @@ pub fn until(suspension: &Suspension) -> String {
 mod tests {
     use super::Liveness::{Deciding, Fetching, Stalled, Uncertain};
     use super::*;
-    use timecoin_protocol::validator::{Epoch, Weight};
+    use timecoin_protocol::validator::Epoch;
 
     /// Regression test: validators of a halted network said that nothing needed to be done.
     #[test]
@@ -186,6 +200,7 @@ mod tests {
             (disabled(Cause::OwnSignature, 0), None, Deciding, "Stop every other node"),
             (disabled(Cause::OwnSignature, 0), None, Stalled, "Stop every other node"),
             (recovering, None, Deciding, "This takes seconds once"),
+            (Signing::Recovering { heard: Weight(3), total: Weight(4) }, None, Stalled, "Nothing needs"),
             (recovering, Some(Height(7)), Fetching, "Nothing needs"),
             (recovering, Some(Height(7)), Stalled, "Peers claim that block"),
             (recovering, Some(Height(8)), Fetching, "If no peer has that block"),

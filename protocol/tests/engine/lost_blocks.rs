@@ -14,12 +14,12 @@ use timecoin_protocol::validator::{Epoch, Height};
 use timecoin_protocol::wire::{Opinion, Request, Response, StatusResponse};
 use timecoin_testkit::select;
 
-fn blocks_of(node: &Node) -> Vec<Arc<CommittedBlock>> {
+pub fn blocks_of(node: &Node) -> Vec<Arc<CommittedBlock>> {
     select!(node.journal, Record::Block(block) => Arc::clone(block))
 }
 
 /// Lets a peer with `blocks` answer the node's requests until the node has them all.
-fn fetch(node: &mut Node, blocks: &[Arc<CommittedBlock>]) -> Vec<Effect> {
+pub fn fetch(node: &mut Node, blocks: &[Arc<CommittedBlock>]) -> Vec<Effect> {
     let last = &blocks.last().unwrap().commit;
     let mut effects = Vec::new();
     let mut open = requests(&node.pass_ms(500));

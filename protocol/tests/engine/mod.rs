@@ -9,6 +9,7 @@ mod evidence;
 mod forks;
 mod gaps;
 mod history;
+mod listening;
 mod lost_blocks;
 mod payments;
 mod polls;

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, Evidence, Proposal};
 use timecoin_protocol::engine::{
@@ -29,6 +30,8 @@ thread_local! {
     pub static EPOCH_BLOCKS: Cell<u64> = const { Cell::new(1_000) };
     /// Transfer bytes credited to the first epoch before its first block (L-11).
     pub static EPOCH_BYTES: Cell<u64> = const { Cell::new(0) };
+    /// The kind of the network.
+    pub static KIND: Cell<NetworkKind> = const { Cell::new(NetworkKind::Devnet) };
     /// Selects the network, and with it the proposer schedule (V-3).
     static NETWORK: Cell<u64> = const { Cell::new(0) };
 }
@@ -59,7 +62,8 @@ pub fn turn_in(height: u64, round: u32) -> usize {
 pub fn genesis() -> Genesis {
     let bonds = keys().into_iter().map(|key| bond(key.public(), 100_000_000_000));
     let coins = (0..COINS).map(|n| timecoin_testkit::coin(&wallet(n).public(), COIN));
-    devnet(&format!("engine tests {}", NETWORK.get()), EPOCH_BLOCKS.get(), bonds.chain(coins))
+    let genesis = devnet(&format!("engine tests {}", NETWORK.get()), EPOCH_BLOCKS.get(), bonds.chain(coins));
+    Genesis { network: KIND.get(), ..genesis }
 }
 
 fn network() -> Network {

@@ -18,12 +18,8 @@ use crate::view::{GapCause, TipAge, View};
 use axum::http::StatusCode;
 use check::{Check, CheckStatus};
 use std::sync::atomic::Ordering;
+use timecoin_protocol::bounds::tip_age_ms_max;
 
-/// Maximum age of the tip, in block intervals.
-const TIP_AGE_INTERVALS_MAX: u64 = 10;
-/// Lower bound on the maximum tip age, in milliseconds. With short intervals, an absent proposer
-/// can cost more than ten of them.
-const TIP_AGE_MS_MIN: u64 = 60_000;
 /// Time after a start in which a lack of relays is no fault of the peers, in milliseconds.
 const RELAY_SEARCH_MS: u64 = 10_000;
 
@@ -320,7 +316,7 @@ impl Facts {
 
     fn tip(&self) -> Check {
         let age_ms = self.tip_age.millis();
-        let most_ms = self.interval_ms.saturating_mul(TIP_AGE_INTERVALS_MAX).max(TIP_AGE_MS_MIN);
+        let most_ms = tip_age_ms_max(self.interval_ms);
         let early_ms = self.tip_ms.saturating_sub(self.now_ms.saturating_sub_signed(self.clock_ahead_ms));
         if self.height == 0 && self.tip_ms > self.now_ms {
             return Check::new("tip", true, "no block is due yet");

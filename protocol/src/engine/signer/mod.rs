@@ -17,7 +17,8 @@
 //! ```
 //!
 //! - An old copy of the history looks like a current one. So after each start, [`recovery`] asks a
-//!   quorum for the messages of our key that they hold.
+//!   quorum for the messages of our key that they hold. If the last block is old, it also gives followers
+//!   time to bring later ones.
 //! - If the history may be incomplete, [`suspension`] disables signing until an epoch begins in which
 //!   the key cannot have signed. Votes and locks end with their epoch, so nothing is left to contradict.
 //!
@@ -37,7 +38,7 @@ mod suspension;
 pub use suspension::{Cause, Past, Signing, Suspension, has_unrecorded_precommit};
 
 use super::Record;
-use super::api::Effect;
+use super::api::{Effect, Time};
 use super::awaiting::AwaitedHistory;
 use super::comparing::Unhashed;
 use super::context::{Chain, StepContext};
@@ -64,6 +65,8 @@ pub(super) struct Signer {
     past: Past,
     suspension: Option<Suspension>,
     recovery: Option<Recovery>,
+    /// The time before which no recovery ends on a stale chain (D-18).
+    listens_until: Time,
     /// The vote history, while it is ahead of the chain (D-16).
     awaited: Option<AwaitedHistory>,
 }

@@ -64,7 +64,8 @@ pub enum Signing {
     /// The key signs in every epoch in which it belongs to a validator.
     Enabled,
     /// The node asks other validators for signatures of its key before it signs anything (D-18).
-    /// Before that, it fetches the blocks up to its history's tip (D-16).
+    /// Before that, it fetches the blocks up to its history's tip (D-16). On a stale chain it also
+    /// listens for later blocks, even if a quorum has answered.
     Recovering {
         /// Voting weight that has answered, including the node's own.
         heard: Weight,
@@ -139,6 +140,7 @@ impl StepContext<'_> {
             *self.signer = Signer::default();
             return;
         }
+        self.begin_listening();
         let is_open = self.signer.awaited.is_none();
         let was_reported = self.signer.past.doubt.take_if(|_| is_open).is_some_and(|doubt| {
             let voted = self.signer.past.voted.unwrap_or_default();
