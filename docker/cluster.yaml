@@ -20,6 +20,7 @@ x-program: &program
   volumes:
     - cluster-keys:/keys
     - cluster-data:/data
+    - cluster-notes:/var/cache/timecoin
 
 # The faucet and the traffic use this endpoint. Its port is not published.
 x-public: &public
@@ -134,6 +135,8 @@ volumes:
   cluster-keys:
   # Blocks and ledgers.
   cluster-data:
+  # Notes that expose a restored vote history. Never back them up or restore them.
+  cluster-notes:
   prometheus:
   # Silences.
   alertmanager:

@@ -34,6 +34,8 @@ services:
       - keys:/keys
       # Blocks and ledger: fetched again if deleted.
       - data:/data
+      # Notes that expose a restored vote history. Never back them up or restore them.
+      - notes:/var/cache/timecoin
     restart: unless-stopped
     read_only: true
     cap_drop: [ALL]
@@ -64,6 +66,7 @@ secrets:
 volumes:
   keys:
   data:
+  notes:
   prometheus:
   # Silences.
   alertmanager:

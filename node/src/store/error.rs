@@ -16,6 +16,8 @@ use timecoin_protocol::validator::Height;
 const READ_BLOCK: &str = "read a block from";
 /// The operation in the error about files that a running node has lost.
 const RUN_ON: &str = "run on with";
+/// The operation in the refusal of a stale vote history.
+const USE_HISTORY: &str = "use the vote history";
 
 /// A storage error.
 #[derive(Debug, thiserror::Error)]
@@ -251,6 +253,7 @@ impl StoreError {
             | Self::NoData { .. }
             | Self::OtherGenesis { .. }
             | Self::OtherVersion { .. }
+            | Self::Io { what: USE_HISTORY, .. }
             | Self::Genesis(_) => Exit::Usage,
             Self::Ledger(error) => error.exit(),
             _ => Exit::Database,
@@ -271,6 +274,11 @@ impl StoreError {
     /// Returns the error about files that were deleted or overwritten under a running node (D-32).
     pub(super) fn lost(path: impl Into<PathBuf>, text: String) -> Self {
         Self::Io { what: RUN_ON, path: path.into(), source: io::Error::other(text) }
+    }
+
+    /// Returns the refusal of a stale vote history (D-33).
+    pub(super) fn stale(path: impl Into<PathBuf>, text: String) -> Self {
+        Self::Io { what: USE_HISTORY, path: path.into(), source: io::Error::other(text) }
     }
 
     /// Returns whether this error comes from [`lost`](Self::lost).

@@ -39,6 +39,7 @@
 //! | `blocks` | committed blocks, in `blocks.redb` and `blocks/` |
 //! | `ledger` | unspent outputs and indexes: `ledger.redb`, and the layers |
 //! | `journal` | the write-ahead log, and the commands for vote histories |
+//! | `staleness`, `role` | the one decision whether a vote history is an old copy |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
 //! | `open`, `maintenance` | the start of a node, and `timed db` |
 //! | `sorter`, `long_work` | bounded memory and progress messages, for work on all outputs |
@@ -64,8 +65,10 @@ mod reader;
 mod remains;
 mod rename;
 mod rescued;
+mod role;
 mod snapshots;
 mod sorter;
+mod staleness;
 mod watched_files;
 
 pub use blocks::Heights;
@@ -81,7 +84,7 @@ pub use journal::history::{HistoryAt, HistoryHead, Voted};
 pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
-pub(crate) use journal::history_files::{check_history, is_older_copy, peek_history};
+pub(crate) use journal::history_files::{check_history, peek_history};
 pub(crate) use journal::open_history::current_history;
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
@@ -96,10 +99,11 @@ pub(crate) use long_work::LongWork;
 pub(crate) use maintenance::{Backup, BackupError, back_up};
 pub use maintenance::{FileUse, Maintenance, MaintenanceReport, Remedy, Repair, Statistics, TableUse};
 pub use open::{Disks, Opened, Store};
-pub(crate) use open::{confirm_last_block, is_stale, is_unused, suspect_ledger};
+pub(crate) use open::{confirm_last_block, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
-pub(crate) use rescued::forget_rescued;
+pub(crate) use rescued::{RESCUED_BLOCKS, adopt_waiting, forget_rescued};
+pub(crate) use role::Role;
 pub(crate) use snapshots::adoption::prepare_download;
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub(crate) use snapshots::download::{DownloadFiles, PartFile};
@@ -107,6 +111,7 @@ pub use snapshots::file::{SnapshotError, Summary as SnapshotSummary};
 pub use snapshots::retained::{KeptSnapshots, export_snapshot};
 pub use snapshots::trust::Trust;
 pub(crate) use sorter::{Sorted, Sorter};
+pub(crate) use staleness::{Candidate, Stale, staleness};
 pub(crate) use watched_files::WatchedFiles;
 #[doc(no_inline)]
 pub use {Maintenance as Upkeep, MaintenanceReport as UpkeepReport};

@@ -1,6 +1,6 @@
 //! Reads the chain of a stopped node for a relaunch, without touching its journal.
 
-use super::blocks::{BlockFiles, Written};
+use super::blocks::BlockFiles;
 use super::database::DatabaseFile;
 use super::database::schema::{Layout, layout_of};
 use super::directory::DirectoryLock;
@@ -9,13 +9,11 @@ use super::ledger::headers;
 use super::ledger::overlay::Overlay;
 use super::ledger::published::Published;
 use super::ledger::rebuild::{bring_up, replay, replay_while};
-use super::open::mismatch;
 use super::{StoreError, StoreFile};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::Cause;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
@@ -35,7 +33,6 @@ pub(crate) struct Remains {
     /// Headers that lead to the last block (T-5): from genesis, and from any recent epoch.
     pub headers: BTreeMap<Height, SignedHeader>,
     ledger: Overlay,
-    pub(super) written: Written,
     _file: Arc<Published>,
     _lock: DirectoryLock,
 }
@@ -76,7 +73,7 @@ impl Remains {
         let blocks = ledger.base().blocks(open_files()?, written.last)?;
         let (ledger, state) = replay_while(ledger, state, &blocks, &genesis.params, |_| true)?;
         let headers = headers_to(&ledger, genesis, |height| blocks.block(height))?;
-        Ok(Self { state, headers, ledger, written, _file: file, _lock: lock })
+        Ok(Self { state, headers, ledger, _file: file, _lock: lock })
     }
 
     /// Returns all unspent outputs, in order of outpoint.
@@ -89,15 +86,11 @@ impl Remains {
     pub(crate) fn has_transaction(&self, txid: &Txid) -> Result<bool, StoreError> {
         Ok(StoreFile::Ledger.read(|| self.ledger.place_of(txid))?.is_some())
     }
-
-    /// Returns whether a journal that ends at `tip` has missed turns of this chain (D-16).
-    pub(super) fn is_newer_than(&self, tip: Height) -> bool {
-        mismatch(tip, self.written, self.ledger.base().height()) == Some(Cause::OlderThanBlocks)
-    }
 }
 
 /// Returns the last block in the locked directory, if it has any.
 pub(crate) fn last_block(lock: &DirectoryLock, genesis: &Genesis) -> Result<Option<Checkpoint>, StoreError> {
+    crate::store::rescued::check_adopted(lock.dir())?;
     if !lock.dir().join(StoreFile::Blocks.name()).exists() {
         return Ok(None);
     }

@@ -6,7 +6,7 @@ use super::blocks::folder::InDirectory;
 use super::blocks::segment::{self, Stored};
 use super::blocks::segments::{Segments, heights_of};
 use super::database::LiveFile;
-use super::directory::{create_durably, failed, remove};
+use super::directory::{DirectoryLock, create_durably, failed, remove};
 use super::journal::open_history::OpenHistory;
 use super::open_file::Place;
 use super::rename::rename_durably;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 
 /// Directory with the saved blocks. It stays until a clean stop, in case a restore overwrites them once more.
-pub(super) const RESCUED_BLOCKS: &str = "recent.rescued";
+pub(crate) const RESCUED_BLOCKS: &str = "recent.rescued";
 /// Marker in that directory until the data is put back.
 const PENDING: &str = "pending";
 /// Pause between two saves.
@@ -54,15 +54,13 @@ pub(super) fn save_all(
     tell: impl Fn(&str),
     is_hurried: impl Fn() -> bool,
 ) -> String {
-    // A temporary network that is being removed must leave no note behind.
-    let outdate_copies = |journal: &JournalFile| dir.exists().then(|| journal.outdate_copies());
     journal.history.iter_mut().for_each(OpenHistory::set_aside);
-    outdate_copies(journal);
+    journal.outdate_copies();
     tell(&format!("{mishap}. {SAVING}"));
     loop {
         let attempt = || (journal.secure(), mark_pending(dir), save(chain, dir, files));
         let (of_history, marked, of_data) = until_quiet(dir, &is_hurried, attempt);
-        outdate_copies(journal);
+        journal.outdate_copies();
         journal.history.iter().for_each(OpenHistory::leave_copy);
         // The data may never fit on a full disk, and each attempt would fill that again.
         let refusal = marked.err().filter(|error| error.kind() != io::ErrorKind::StorageFull && !is_hurried());
@@ -148,10 +146,25 @@ pub(super) fn adopt(dir: &Path, network: GenesisHash) -> Result<bool, StoreError
     Ok(!databases.is_empty() || !blocks.is_empty())
 }
 
+/// Returns whether `dir` has saved data that is not put back yet. A full disk may have had no room for the marker.
+pub(super) fn is_waiting(dir: &Path) -> bool {
+    let databases = [StoreFile::Blocks, StoreFile::Ledger].map(|file| copy_of(&dir.join(file.name())));
+    pending(dir).exists() || databases.iter().any(|copy| copy.exists())
+}
+
+/// Puts saved data in place, as a start would, and returns whether any was waiting.
+pub(crate) fn adopt_waiting(dir: &Path, network: GenesisHash) -> Result<bool, StoreError> {
+    if !is_waiting(dir) {
+        return Ok(false);
+    }
+    let _lock = DirectoryLock::of_data(dir)?;
+    adopt(dir, network)
+}
+
 /// Fails while saved data waits, since the other files then give an old or incomplete chain.
 pub(super) fn check_adopted(dir: &Path) -> Result<(), StoreError> {
     let cause = "the node has saved data when it lost files; put that back with `timed db repair`";
-    if pending(dir).exists() { Err(failed("use", dir)(io::Error::other(cause))) } else { Ok(()) }
+    if is_waiting(dir) { Err(failed("use", dir)(io::Error::other(cause))) } else { Ok(()) }
 }
 
 fn mark_pending(dir: &Path) -> io::Result<()> {

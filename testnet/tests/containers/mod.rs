@@ -79,6 +79,37 @@ async fn a_cluster_keeps_its_volumes_under_a_new_name_and_is_renewed_without_a_g
     eprintln!("{} payments during the renewal, the slowest in {:?}", times.len(), times.iter().max());
 }
 
+/// Regression test: the note went to `/tmp`, which is read-only, so the restored validator signed.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a container engine and root; .ci/run runs it"]
+async fn a_restore_after_an_accident_is_exposed_in_a_new_container_d_33() {
+    let cluster = Cluster::new(support::timed().parent().unwrap());
+    cluster.compose(&["up", "--detach"]);
+    cluster.open("node-1").await;
+    let on_volumes = |script: &str| {
+        let mut shell = cluster.command("sh");
+        let volumes = [("KEYS", cluster.volume("cluster-keys")), ("DATA", cluster.volume("cluster-data"))];
+        run(shell.envs(volumes).args(["-ec", script]))
+    };
+    let container = cluster.container("node-1");
+    run(Command::new("docker").args(["pause", &container]));
+    on_volumes("cp -a $KEYS/cluster/node-1 keys; cp -a $DATA/node-1 data");
+    run(Command::new("docker").args(["unpause", &container]));
+    for service in ["node-1", "node-3"] {
+        cluster.open(service).await;
+    }
+    a_payment_through_one_node_is_final_at_another(&cluster).await;
+
+    run(Command::new("docker").args(["update", "--restart=no", &container]));
+    on_volumes("rm -r $DATA/node-1");
+    assert_eq!(run(Command::new("docker").args(["wait", &container])), "4");
+    cluster.compose(&["down", "--timeout", "5"]);
+    on_volumes("rm -r $KEYS/cluster/node-1 $DATA/node-1; mv keys $KEYS/cluster/node-1; mv data $DATA/node-1");
+    let show = "run --rm --no-deps -T node-1 history show --config /keys/cluster/node-1/config.toml";
+    let shown = cluster.compose(&Vec::from_iter(show.split(' ')));
+    assert!(shown.contains("lacks a signature"), "{shown}");
+}
+
 #[test]
 #[ignore = "needs a container engine and root; .ci/run runs it"]
 fn a_missing_genesis_file_is_refused_and_does_not_become_a_directory() {

@@ -6,6 +6,7 @@ use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
 use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;
+use crate::cli::timed::role;
 use crate::config::{NodeConfig, read_genesis};
 use crate::exit::Exit;
 use crate::store::{
@@ -16,6 +17,9 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::hash::GenesisHash;
+
+/// Last line of a check or repair that has found no other fault.
+const STALE: &str = "the data is in order, but the validator cannot sign with its vote history";
 
 /// Database commands. Stop the node first, except for `backup`.
 #[derive(Clone, Debug, Subcommand)]
@@ -87,7 +91,7 @@ pub struct Repair {
 
 fn open(files: &FileFlags) -> Result<(NodeConfig, Maintenance), Failure> {
     let config = files.read()?;
-    let maintenance = Maintenance::of(&config.data_dir, super::role::configured_history(&config))?;
+    let maintenance = Maintenance::of(&config.data_dir, role::configured_history(&config))?;
     Ok((config, maintenance))
 }
 
@@ -166,7 +170,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     let MaintenanceReport { sound, faults } =
         maintenance.verify(&genesis, arguments.signatures, &|text| output.detail(text));
-    super::role::staleness_warning(&config, &genesis).iter().for_each(|reason| output.warn(reason));
+    let is_stale = role::warn_if_stale(&config, &genesis, output);
     let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
     parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
@@ -179,6 +183,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     output.result(&value, || {
         let sound = sound.iter().map(|text| format!("{} {text}", styled(GOOD, "ok:")));
         let end = match remedies.as_slice() {
+            [] if texts.is_empty() && is_stale => STALE.to_owned(),
             [] if texts.is_empty() => styled(GOOD, "all files are in order"),
             [] if !can_repair_blocks => "nothing was changed".to_owned(),
             all if all.contains(&Remedy::DeleteBlocks) => {
@@ -201,6 +206,8 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
         maintenance.adopt_rescued(&genesis)?.then(|| "the data that the node had saved was put back".to_owned()),
     );
     let faults = if arguments.delete_blocks {
+        // The blocks may be the only proof that the history is stale.
+        role::stale_history(&config, &genesis).map_or(Ok(()), Err)?;
         maintenance.verify(&genesis, false, &progress).faults
     } else {
         let repair = maintenance.repair_blocks(&genesis, &progress)?;
@@ -224,12 +231,13 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
             .inspect_err(|_| saved_text(&maintenance).iter().for_each(|text| output.note(text)))?;
         done.push(text);
     }
-    super::role::staleness_warning(&config, &genesis).iter().for_each(|reason| output.warn(reason));
+    let is_stale = role::warn_if_stale(&config, &genesis, output);
     let saved: Vec<_> = maintenance.saved_files().iter().map(|file| file.display().to_string()).collect();
     let value =
         json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "saved": saved, "faults": texts(&left)});
     output.result(&value, || {
         let end = match (done.is_empty(), left.is_empty()) {
+            (_, true) if is_stale => STALE.to_owned(),
             (true, true) => styled(GOOD, "all files are in order; nothing was changed"),
             (false, true) => styled(GOOD, "the node can start"),
             (_, false) => "manual action is needed".to_owned(),
@@ -272,13 +280,14 @@ fn described(remedy: Remedy) -> (String, String) {
 fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
     let config = arguments.files.read()?;
     let genesis = read_genesis(&config.genesis)?;
-    let history = super::role::configured_history(&config).or_else(|| super::role::last_history(&config.data_dir));
+    let history = role::configured_history(&config).or_else(|| role::last_history(&config.data_dir));
     let progress = |text: &str| output.detail(text);
     let result = back_up(&config.data_dir, history.as_deref(), &arguments.directory, &genesis, &progress);
     let Backup { blocks, copied, missing, last } = result.map_err(|error| match error {
         BackupError::Refused(text) => Failure::from(Misuse::Other(text)),
         BackupError::Store(error) => error.into(),
     })?;
+    role::warn_if_stale(&config, &genesis, output);
     let event = if missing.is_empty() { "backed_up" } else { "incomplete" };
     output.result(&json!({"event": event, "blocks": blocks, "copied": copied, "missing": missing}), || {
         let named = |heights: &Heights| if heights.is_empty() { "no blocks".to_owned() } else { heights.to_string() };

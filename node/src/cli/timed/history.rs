@@ -10,12 +10,13 @@ use crate::exit::Exit;
 use crate::status::quorum::is_own_quorum;
 use crate::status::signing;
 use crate::store::{
-    HistoryAt, HistoryHead, HistorySummary, Remains, StoreError, export_history, import_history, show_history, vouch,
+    Candidate, HistoryAt, HistoryHead, HistorySummary, Remains, StoreError, adopt_waiting, export_history,
+    import_history, show_history, vouch,
 };
 use crate::wallet::read_key;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use timecoin_client::cli::agrees;
 use timecoin_protocol::engine::Cause;
 use timecoin_protocol::keys::PublicKey;
@@ -73,6 +74,18 @@ fn find(files: &FileFlags) -> Result<(NodeConfig, HistoryAt), Failure> {
     Ok((config, at))
 }
 
+/// Refuses the `candidate` in `file` if the next start would find it stale. Like a start, it first puts back saved data,
+/// whose blocks may be the proof.
+fn check(config: &NodeConfig, candidate: Candidate<'_>, file: &Path, output: Output) -> Result<(), StoreError> {
+    match role::network_of(config).map_or(Ok(false), |network| adopt_waiting(&config.data_dir, network)) {
+        Ok(true) => output.note("an earlier run has lost files; the data that it saved is put back"),
+        Ok(false) => {}
+        // A validator must be able to leave a broken disk.
+        Err(error) => output.warn(&format!("the data that the node has saved cannot be put back: {error}")),
+    }
+    role::staleness(config, candidate).map_or(Ok(()), |stale| Err(stale.refusal(file)))
+}
+
 impl HistoryCommand {
     /// Runs the command.
     pub fn run(&self, output: Output) -> Result<Exit, Failure> {
@@ -80,7 +93,8 @@ impl HistoryCommand {
             Self::Show(files) => show(files, output),
             Self::Export(Portable { files, file }) => {
                 let (config, at) = find(files)?;
-                role::staleness(&config).map_or(Ok(()), |reason| Err(Failure::input(reason)))?;
+                // Away from its data directory, nothing would expose a stale copy.
+                check(&config, Candidate::Present, &at.current().path, output)?;
                 let head = export_history(&at, file)?;
                 let text = format!(
                     "the vote history is in {}; the one at {} has ended. Import it on the new machine, and do not copy it",
@@ -92,7 +106,7 @@ impl HistoryCommand {
             }
             Self::Import(Portable { files, file }) => {
                 let (config, at) = find(files)?;
-                role::check_history(&config)?;
+                check(&config, Candidate::Imported(file), file, output)?;
                 let head = import_history(&at, read_genesis(&config.genesis)?.hash(), file)?;
                 let text =
                     format!("the vote history is at {}; {} is removed", at.current().path.display(), file.display());
@@ -104,7 +118,7 @@ impl HistoryCommand {
                 if !never_signed {
                     return Err(Misuse::NotVouched.into());
                 }
-                role::check_history(&config)?;
+                check(&config, Candidate::Vouched(at.key), &at.current().path, output)?;
                 if let Some(warning) = fork_warning(&config, at.key) {
                     output.warn(&warning);
                     if !agrees("Is it certain that the network has no further blocks?") {
@@ -122,8 +136,8 @@ impl HistoryCommand {
     }
 }
 
-/// Returns a warning if `key` is a quorum by itself. It then asks no peer before it signs (D-18), so it
-/// would replace the blocks that this node lacks. Data that is in use or unreadable gives no warning.
+/// Returns a warning if `key` is a quorum by itself. It then needs no peer before it signs (D-18), so it
+/// could replace the blocks that this node lacks. Data that is in use or unreadable gives no warning.
 fn fork_warning(config: &NodeConfig, key: PublicKey) -> Option<String> {
     let genesis = read_genesis(&config.genesis).ok()?;
     let state = match Remains::read(&config.data_dir, &genesis) {
@@ -188,8 +202,10 @@ fn show(files: &FileFlags, output: Output) -> Result<Exit, Failure> {
     let Some(mut summary) = show_history(&at)? else {
         return Err(StoreError::NoHistory { path: at.path }.into());
     };
-    let (word, reason) =
-        role::staleness(&config).map_or_else(|| signing_after_start(&summary), |reason| ("disabled", Some(reason)));
+    let (word, reason) = match role::staleness(&config, Candidate::Present) {
+        Some(stale) => ("disabled", Some(stale.to_string())),
+        None => signing_after_start(&summary),
+    };
     if summary.head.is_relaunched() {
         summary.head.voted = None; // it holds a mark in place of votes
     }

@@ -2,39 +2,29 @@
 //! the node looks healthy.
 //!
 //! The file that records the last start also names the vote history. Backups and runs without the key
-//! look there to learn whether the validator has recorded its last block (`STORE.md` D-3).
+//! look there to learn whether the validator has recorded its last block (`STORE.md` D-3). Commands also ask here whether
+//! the configured history is stale.
 
-use crate::cli::failure::{Failure, Misuse};
-use crate::cli::program::quoted;
+use crate::cli::failure::Misuse;
+use crate::cli::output::Output;
 use crate::config::{Effective, NodeConfig, Origin, read_genesis};
 use crate::platform::anchored;
 use crate::store::{
-    HistoryHead, StoreFile, confirm_last_block, current_history, is_older_copy, is_stale, peek_history,
+    self, Candidate, HistoryHead, LOCK_FILE, Role, Stale, StoreError, StoreFile, confirm_last_block, current_history,
+    peek_history,
 };
 use crate::wallet::replace_private;
-use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::transaction::Lock;
 
-/// File in the data directory that describes the last start.
-const FILE: &str = "role.json";
-
-/// The role of a node at its last start.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Role {
-    /// The data directory. A copy in another place has no role yet.
-    dir: PathBuf,
-    /// The vote history, if the node had a validator key.
-    history: Option<PathBuf>,
-}
-
-impl Role {
-    fn of(dir: &Path) -> Option<Self> {
-        let role: Self = serde_json::from_slice(&std::fs::read(dir.join(FILE)).ok()?).ok()?;
-        let was_moved = !role.dir.exists() && role.history.as_ref().is_some_and(|history| history.exists());
-        (was_moved || role.dir == dir.canonicalize().ok()?).then_some(role)
-    }
+/// Returns the role of the node in `dir` at its last start. A copy in another place has no role yet.
+fn own_role(dir: &Path) -> Option<Role> {
+    let role = Role::at_last_start(dir)?;
+    // A node that is moved while it runs creates its old directory again, but only for the data that it saves.
+    let was_moved = !role.dir.join(LOCK_FILE).exists() && role.history.as_ref().is_some_and(|history| history.exists());
+    (was_moved || role.dir == dir.canonicalize().ok()?).then_some(role)
 }
 
 /// Returns the vote history that a configuration uses. Without a key, it uses none.
@@ -44,7 +34,7 @@ pub(super) fn configured_history(config: &NodeConfig) -> Option<PathBuf> {
 
 /// Returns the vote history with which the node in `dir` was last started.
 pub(super) fn last_history(dir: &Path) -> Option<PathBuf> {
-    Role::of(dir)?.history
+    own_role(dir)?.history
 }
 
 /// Refuses a validator's data directory if the configuration says nothing about a validator.
@@ -53,7 +43,7 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
         return Ok(());
     }
     let dir = &config.data_dir;
-    let is_validator = match Role::of(dir) {
+    let is_validator = match own_role(dir) {
         Some(role) => role.history.is_some_and(|path| peek_history(&path).is_none_or(|head| counts(&head, genesis))),
         // Before the first start, and after earlier releases, the layout of `timed init` decides.
         None => {
@@ -76,46 +66,38 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
     Ok(())
 }
 
-/// Refuses an old copy of the vote history while the last run's is at hand (D-32). The start would disable signing,
-/// and so halt a small network.
-pub(super) fn check_history(config: &NodeConfig) -> Result<(), Failure> {
-    let files = [configured_history(config), last_history(&config.data_dir)];
-    let [Some(path), Some(newer)] = files.map(|path| current_history(&path?).canonicalize().ok()) else {
-        return Ok(());
-    };
-    if path == newer || !is_older_copy(&path, &newer) {
-        return Ok(());
-    }
-    let [path, newer] = [path, newer].map(|path| quoted(&path.to_string_lossy()));
-    Err(Failure::input(format!(
-        "the vote history {path} is an old copy: the validator has voted on with {newer}. Make sure that no node runs \
-         with that file, run `mv {newer} {path}`, and start again"
-    )))
+/// Returns the proof that a start would find `candidate` stale, if it would (D-33).
+pub(super) fn staleness(config: &NodeConfig, candidate: Candidate<'_>) -> Option<Stale> {
+    let path = configured_history(config)?;
+    store::staleness(candidate, &path, &config.data_dir, network_of(config)?)
 }
 
-/// Returns the reason for which a start would take the vote history for an old copy, if it would. Other commands must
-/// not trust that history either: away from its data directory, nothing would expose it.
-pub(super) fn staleness(config: &NodeConfig) -> Option<String> {
-    if let Err(failure) = check_history(config) {
-        return Some(failure.to_string());
-    }
+/// Returns the network of a validator. Its history may be all that is left of a broken disk.
+pub(super) fn network_of(config: &NodeConfig) -> Option<GenesisHash> {
+    let bound = peek_history(&configured_history(config)?).and_then(|head| head.genesis);
+    bound.or_else(|| Some(read_genesis(&config.genesis).ok()?.hash()))
+}
+
+/// Returns the refusal of the configured history if that is stale, except for a new key beside data that was restored
+/// from a backup. That key has no other history to look for.
+pub(super) fn stale_history(config: &NodeConfig, genesis: &Genesis) -> Option<StoreError> {
     let path = current_history(&configured_history(config)?);
-    let network = peek_history(&path)?.genesis.or_else(|| Some(read_genesis(&config.genesis).ok()?.hash()))?;
-    is_stale(&path, &config.data_dir, network).then(|| {
-        format!(
-            "the vote history {} is an old copy: its data directory has later signatures or blocks. Put the real history in \
-             its place. If that is lost, start the validator without a history, and see \"Signing is disabled\" in RECOVERY.md",
-            path.display()
-        )
-    })
+    let stale = staleness(config, Candidate::Present)?;
+    let is_new = own_role(&config.data_dir).is_none() && peek_history(&path).is_some_and(|it| !counts(&it, genesis));
+    (stale.names_real() || !is_new).then(|| stale.refusal(&path))
 }
 
-/// Returns the [`staleness`] as a warning, except for a new key beside data that was restored from a backup. That key
-/// has no other history to look for.
-pub(super) fn staleness_warning(config: &NodeConfig, genesis: &Genesis) -> Option<String> {
-    let head = peek_history(&current_history(&configured_history(config)?));
-    let is_new = Role::of(&config.data_dir).is_none() && head.is_some_and(|head| !counts(&head, genesis));
-    if is_new { None } else { staleness(config) }
+/// Warns of a [`stale_history`], and returns whether there is one.
+pub(super) fn warn_if_stale(config: &NodeConfig, genesis: &Genesis, output: Output) -> bool {
+    stale_history(config, genesis).inspect(|refusal| output.warn(&refusal.to_string())).is_some()
+}
+
+/// Fails if the real vote history is known and is not the configured one. Otherwise returns whether that is stale.
+pub(super) fn require_real(config: &NodeConfig) -> Result<bool, StoreError> {
+    match staleness(config, Candidate::Present).zip(configured_history(config)) {
+        Some((stale, path)) if stale.names_real() => Err(stale.refusal(&current_history(&path))),
+        stale => Ok(stale.is_some()),
+    }
 }
 
 /// Lets a start without a key offer all blocks that the directory's validator has recorded (D-3).
@@ -138,8 +120,8 @@ fn counts(head: &HistoryHead, genesis: &Genesis) -> bool {
 pub(super) fn record(config: &NodeConfig) -> Result<(), Box<dyn std::error::Error>> {
     let history = configured_history(config);
     let role = Role { dir: config.data_dir.canonicalize()?, history: history.as_deref().map(anchored) };
-    if Role::of(&role.dir).as_ref() != Some(&role) {
-        replace_private(&role.dir.join(FILE), &serde_json::to_vec(&role)?)?;
+    if own_role(&role.dir).as_ref() != Some(&role) {
+        replace_private(&role.dir.join(Role::FILE), &serde_json::to_vec(&role)?)?;
     }
     Ok(())
 }

@@ -64,7 +64,6 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     };
     join::check_pin("the genesis file", &network.file.genesis, args.genesis_hash)?;
     role::check(&effective, &config, &network.file.genesis)?;
-    role::check_history(&config)?;
     role::prepare_following(&config, &network.file.genesis);
     let unwritten = is_fetched.then(|| network.clone());
     allow_many_files();

@@ -3,6 +3,7 @@
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::cli::timed::flags::FileFlags;
+use crate::cli::timed::role;
 use crate::clock::Clock;
 use crate::config::GenesisFile;
 use crate::exit::Exit;
@@ -59,6 +60,7 @@ impl SnapshotCommand {
                 let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
                 let summary = export_snapshot(&config.data_dir, &network.genesis, file)?;
+                role::warn_if_stale(&config, &network.genesis, output);
                 (
                     "exported",
                     summary,
@@ -68,6 +70,8 @@ impl SnapshotCommand {
             Self::Import(Import { files, block, file }) => {
                 let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
+                role::require_real(&config)?;
+                role::warn_if_stale(&config, &network.genesis, output);
                 let now_ms = Clock::start().now().millis();
                 let checkpoints = [config.checkpoints, network.checkpoints].concat();
                 let trust = Trust { block: *block, checkpoints: &checkpoints, known: None, now_ms };

@@ -2,7 +2,7 @@
 
 use super::history::{HistoryAt, HistoryHead};
 use super::open_history::{current_history, discard_copy};
-use super::{Exported, JournalHead, Owner, Provenance, StoredJournal};
+use super::{Exported, JournalHead, Owner, StoredJournal};
 use crate::platform::with_suffix;
 use crate::store::database::Scratch;
 use crate::store::rename::rename_durably;
@@ -56,8 +56,7 @@ pub fn vouch(at: &HistoryAt) -> Result<(), StoreError> {
     if head_of(&history, at)?.is_some_and(|found| found.voted.is_some() || found.is_retired) {
         return Err(StoreError::HistoryExists { path: at.path.clone() });
     }
-    begin(&mut history, at.key, None)?;
-    history.note_provenance(Provenance::Vouched)
+    history.begin_vouched(at.key)
 }
 
 /// Returns a summary of a history, or `None` if there is no history.
@@ -77,17 +76,6 @@ pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError
 /// Returns the head of any key's history without changing the file, if it can be read.
 pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
     peek(&current_history(path)).ok()??.head?.history().cloned()
-}
-
-/// Returns whether the history in the file `path` is an older copy of the complete one in `other`.
-pub(crate) fn is_older_copy(path: &Path, other: &Path) -> bool {
-    let progress = |history: StoredJournal| {
-        let head = history.head.as_ref()?.history()?;
-        Some(((head.key, head.genesis), (head.voted, history.last_number())))
-    };
-    let other = peek(other).ok().flatten().filter(StoredJournal::is_complete).and_then(progress);
-    let both = other.zip(peek(path).ok().flatten().and_then(progress));
-    both.is_some_and(|((owner, further), (own_owner, own))| owner == own_owner && further.0.is_some() && further > own)
 }
 
 /// Reads a history without changing its file, if that exists.
@@ -186,7 +174,7 @@ pub fn import_history(at: &HistoryAt, genesis: GenesisHash, from: &Path) -> Resu
 }
 
 /// Returns an exported history and its head.
-fn read_exported(from: &Path) -> Result<(Exported, HistoryHead), StoreError> {
+pub(in crate::store) fn read_exported(from: &Path) -> Result<(Exported, HistoryHead), StoreError> {
     let bytes = read_private(from).map_err(|error| match error {
         PrivateFileError::Io { source, .. } => failed("read", from, source),
         error => failed("read", from, std::io::Error::other(error.to_string())),

@@ -1,18 +1,20 @@
-//! A note in the data directory of how far the vote history had come at its last signature (`STORE.md` D-33).
+//! Notes of how far the vote history had come at its last signature, and of where it was (`STORE.md` D-33).
 //!
 //! The blocks expose a copy of the history only if it is two turns with blocks behind. Peers expose a later one
-//! (D-18), but a validator that is a quorum by itself asks none. The note exposes a copy that lacks a single vote.
+//! (D-18), but a validator that is a quorum by itself asks none. A note exposes a copy that lacks a single vote.
 //!
-//! It is written between the history's sync and the release of the vote, but not synced: that would double the
-//! wait of each vote. So it is never ahead of the real history, and only a power failure can set it back.
+//! The note in the data directory is written between the history's sync and the release of the vote, but not synced:
+//! that would double the wait of each vote. So it is never ahead of the real history, and only a power failure can set
+//! it back. It also names the paths of that moment, which lead from a copy of the directory back to the original.
 //!
 //! A restore sets it back too, and may delete a rescued history or deny the node all writes. So a node that stops for
-//! lost files leaves a second note in the system's temporary directory (D-32).
+//! lost files repeats the note outside its own directories (D-32).
 
 use super::{Provenance, StoredJournal};
 use crate::platform::{anchored, ownership};
-use crate::store::StoreError;
 use crate::store::directory::failed;
+use crate::store::{HistoryAt, Role, StoreError};
+use crate::wallet::sync_directory;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::fs::File;
@@ -24,6 +26,9 @@ use timecoin_protocol::validator::Height;
 
 /// Name of the note in the data directory.
 const LAST_SIGNED_FILE: &str = "last.signed";
+/// Directory for notes that the Debian unit, the Compose files and the Helm chart provide. They have no temporary
+/// directory that lasts. It is fixed, so that a command outside the service finds it too.
+const CACHE_DIRECTORY: &str = "/var/cache/timecoin";
 
 /// The history's tip, the entry's number, and a checksum.
 type Fields = [[u8; 8]; 3];
@@ -33,50 +38,64 @@ type Fields = [[u8; 8]; 3];
 pub(in crate::store) struct LastSigned {
     file: FileBackend,
     owner: [u8; 32],
-    outside: PathBuf,
+    /// The fields, and then the paths as JSON.
+    content: Vec<u8>,
+    outside: [PathBuf; 2],
 }
 
 impl LastSigned {
     /// Opens or creates the note. If the operator has vouched for `history`, earlier signatures no longer count.
     pub(in crate::store) fn open(
         dir: &Path,
-        key: PublicKey,
+        configured: &HistoryAt,
         network: GenesisHash,
         history: &StoredJournal,
     ) -> Result<Self, StoreError> {
         let path = dir.join(LAST_SIGNED_FILE);
         let is_void = history.provenance() == Some(Provenance::Vouched);
-        let owner = owner(key, network);
+        let owner = owner(configured.key, network);
         let outside = outside(dir, &owner);
         let open = || {
             let file = File::options().read(true).write(true).create(true).truncate(is_void).open(&path)?;
             if is_void {
                 file.sync_all()?;
-                let _ = std::fs::remove_file(&outside);
+                outside.iter().for_each(|note| _ = std::fs::remove_file(note));
             }
             FileBackend::new(file).map_err(io::Error::other)
         };
-        Ok(Self { file: open().map_err(failed("open", &path))?, owner, outside })
+        let role = Role { dir: anchored(dir), history: Some(anchored(&configured.path)) };
+        // JSON cannot hold a path that is not Unicode. The fields then stand alone.
+        let content = [Fields::default().as_flattened(), &serde_json::to_vec(&role).unwrap_or_default()].concat();
+        Ok(Self { file: open().map_err(failed("open", &path))?, owner, content, outside })
     }
 
     /// Notes a durable entry with a signature of this validator.
-    pub(super) fn write(&self, tip: Height, number: u64) {
+    pub(super) fn write(&mut self, tip: Height, number: u64) {
+        self.content.splice(..size_of::<Fields>(), fields(&self.owner, tip, number).into_iter().flatten());
         // An older note is still true, and the next block reports a failing disk.
-        let _ = self.file.write(0, fields(&self.owner, tip, number).as_flattened());
+        let _ = self.file.write(0, &self.content);
     }
 
-    /// Notes the last entry where no restore reaches. A rename follows no link that another user has put there.
-    pub(super) fn write_outside(&self, tip: Height, number: u64) -> io::Result<()> {
-        let mut file = tempfile::NamedTempFile::new()?;
-        file.write_all(fields(&self.owner, tip, number).as_flattened())?;
-        file.persist(&self.outside)?.sync_all()
+    /// Notes the last entry where no restore reaches, in each of those places that the node may write to.
+    pub(super) fn write_outside(&self, tip: Height, number: u64) {
+        let write = |note: &Path, directory: &Path| {
+            let mut file = tempfile::NamedTempFile::new_in(directory)?;
+            file.write_all(fields(&self.owner, tip, number).as_flattened())?;
+            // A rename follows no link that another user has put there.
+            file.persist(note)?.sync_all()?;
+            sync_directory(directory)
+        };
+        for note in &self.outside {
+            let _ = write(note, crate::wallet::directory_of(note));
+        }
     }
 }
 
-/// Returns the path of the second note.
-fn outside(dir: &Path, owner: &[u8; 32]) -> PathBuf {
+/// Returns the paths of the notes outside the data directory `dir`.
+fn outside(dir: &Path, owner: &[u8; 32]) -> [PathBuf; 2] {
     let id = blake3::keyed_hash(owner, anchored(dir).as_os_str().as_encoded_bytes());
-    std::env::temp_dir().join(format!("timecoin-{:.16}.signed", id.to_hex().as_str()))
+    let name = format!("timecoin-{:.16}.signed", id.to_hex().as_str());
+    [PathBuf::from(CACHE_DIRECTORY), std::env::temp_dir()].map(|directory| directory.join(&name))
 }
 
 /// Returns the key of the checksum, so that a note of another validator or network counts as none.
@@ -90,20 +109,47 @@ fn fields(owner: &[u8; 32], tip: Height, number: u64) -> Fields {
     [tip, number, hash.as_bytes().first_chunk().copied().unwrap_or_default()]
 }
 
-/// Returns the tip of the real history, if `history` would sign although it lacks the entry that is noted in `dir`.
-pub(in crate::store) fn exposed_tip(dir: &Path, history: &StoredJournal, network: GenesisHash) -> Option<Height> {
-    let head = history.head.as_ref().filter(|_| history.provenance() != Some(Provenance::Vouched))?;
-    let owner = owner(head.history().filter(|_| history.is_complete())?.key, network);
-    // Anybody can create a file there, and could disable signing with it.
-    let is_ours = |file| ownership(&file).is_none_or(|it| it.owner.uid == it.process.uid);
-    let outside = Some(outside(dir, &owner)).filter(|note| note.symlink_metadata().is_ok_and(is_ours));
-    std::iter::once(dir.join(LAST_SIGNED_FILE)).chain(outside).find_map(|note| {
+/// Returns the paths with which the data in `dir` was last used to sign.
+pub(in crate::store) fn noted_role(dir: &Path) -> Option<Role> {
+    let content = std::fs::read(dir.join(LAST_SIGNED_FILE)).ok()?;
+    // The note is overwritten in place, so the end of longer paths may follow.
+    serde_json::Deserializer::from_slice(content.get(size_of::<Fields>()..)?).into_iter().next()?.ok()
+}
+
+/// Returns the tips and entry numbers that are noted for `key` in and outside the data directory `dir`. `history` is
+/// the file that they are compared with.
+pub(in crate::store) fn noted_entries(
+    dir: &Path,
+    history: &Path,
+    key: PublicKey,
+    network: GenesisHash,
+) -> Vec<(Height, u64)> {
+    let owner = owner(key, network);
+    // Anybody can create a file in the temporary directory, and could disable signing with it.
+    let validator = history.metadata().ok().as_ref().and_then(ownership).map(|it| it.owner.uid);
+    let is_ours =
+        |file| ownership(&file).is_none_or(|it| [Some(it.process.uid), validator].contains(&Some(it.owner.uid)));
+    let outside = outside(dir, &owner).into_iter().filter(|note| note.symlink_metadata().is_ok_and(is_ours));
+    let read = |note: PathBuf| {
         let mut found = Fields::default();
         File::open(note).ok()?.read_exact(found.as_flattened_mut()).ok()?;
         let [tip, number, _] = found.map(u64::from_le_bytes);
-        let tip = Height(tip);
-        // A history that was begun anew has low numbers too, but it is complete only from a later block on.
-        let is_behind = head.tip <= tip && history.last_number() < number;
-        (found == fields(&owner, tip, number) && is_behind).then_some(tip)
-    })
+        (found == fields(&owner, Height(tip), number)).then_some((Height(tip), number))
+    };
+    std::iter::once(dir.join(LAST_SIGNED_FILE)).chain(outside).filter_map(read).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_paths_of_a_stored_note_are_read_also_before_the_rest_of_longer_ones_d_33() {
+        let dir = tempfile::tempdir().unwrap();
+        let note = include_bytes!("../../../tests/data/last-with-paths.signed").as_slice();
+        std::fs::write(dir.path().join(LAST_SIGNED_FILE), [note, b"history\"}"].concat()).unwrap();
+        let old = Path::new("/srv/timecoin/old");
+        let role = Role { dir: old.join("data"), history: Some(old.join("validator.key.history")) };
+        assert_eq!(noted_role(dir.path()), Some(role));
+    }
 }

@@ -25,6 +25,7 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::{Decode, Encode};
 use timecoin_protocol::engine::{Cause, Journal, Record, Suspension};
 use timecoin_protocol::hash::{BlockHash, GenesisHash};
+use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::{Height, Round};
 
 /// A record of the log as it is read back (D-2).
@@ -250,6 +251,12 @@ impl StoredJournal {
         self.rewrite(JournalHead { owner, tip: Height(0) })
     }
 
+    /// Replaces the content with a complete history for `key`, for which the operator has vouched (D-19).
+    pub(super) fn begin_vouched(&mut self, key: PublicKey) -> Result<(), StoreError> {
+        self.begin(Owner::Validator(HistoryHead::new(key, None)))?;
+        self.note_provenance(Provenance::Vouched)
+    }
+
     /// Resets the journal to `tip`, keeping only a signing suspension. A vote history is in doubt
     /// afterwards, for `cause` unless it has a weightier one.
     pub(super) fn reset(&mut self, tip: Height, cause: Cause) -> Result<(), StoreError> {
@@ -380,10 +387,9 @@ impl JournalFile {
 
     /// Tries to leave a note outside the node's directories, by which older copies of the history count as stale (D-32).
     pub(super) fn outdate_copies(&self) {
-        if let Some(note) =
-            self.last_signed.as_ref().filter(|_| self.head.history().is_some_and(|it| it.voted.is_some()))
-        {
-            let _ = note.write_outside(self.head.tip, self.file.last_number()); // the rescue is the first defence
+        let has_voted = self.head.history().is_some_and(|history| history.voted.is_some());
+        if has_voted && let Some(note) = &self.last_signed {
+            note.write_outside(self.head.tip, self.file.last_number());
         }
     }
 
@@ -433,7 +439,7 @@ impl Journal for JournalFile {
 
     fn append(&mut self, records: &[Record]) -> Result<(), StoreError> {
         self.write(records, LogFile::append)?;
-        if let Some((last_signed, history)) = self.last_signed.as_ref().zip(self.head.history())
+        if let Some((last_signed, history)) = self.last_signed.as_mut().zip(self.head.history())
             && records.iter().any(|record| is_own_vote(record, &history.key))
         {
             last_signed.write(self.head.tip, self.file.last_number());

@@ -2,13 +2,10 @@
 
 use super::history::{HistoryAt, HistoryHead, Voted};
 use super::history_files::{create_file, open_file};
-use super::last_signed::exposed_tip;
 use super::{JournalHead, StoredJournal};
 use crate::platform::{link_target, with_suffix};
-use crate::store::remains::Remains;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
-use std::path::Path;
 use timecoin_protocol::engine::{Cause, Record};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::{Epoch, Height};
@@ -69,13 +66,9 @@ impl OldHistory {
         self.journal.records()
     }
 
-    /// Notes whether the chain in `dir` shows that the history is an old copy (D-16). A retired history
-    /// misses nothing, however far its chain has followed others since.
-    pub(crate) fn compare_with(&mut self, chain: &Remains, dir: &Path) {
-        let exposed = self.head.genesis.and_then(|network| exposed_tip(dir, &self.journal, network));
-        if (!self.head.is_retired && chain.is_newer_than(self.tip)) || exposed.is_some() {
-            self.head.doubt.get_or_insert(Cause::OlderThanBlocks);
-        }
+    /// Notes that the history is an old copy (D-16). That lasts, once it is retired.
+    pub(crate) fn mark_stale(&mut self) {
+        self.head.doubt.get_or_insert(Cause::OlderThanBlocks);
     }
 
     /// Returns the reason why the history may lack votes of its key, if there is one.

@@ -3,8 +3,7 @@
 mod fit;
 mod signer;
 
-pub(crate) use fit::is_stale;
-pub(super) use fit::{last_durable, mismatch};
+pub(super) use fit::{Extent, last_durable};
 pub(crate) use signer::confirm_last_block;
 pub(super) use signer::usable_blocks;
 
@@ -15,7 +14,7 @@ use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
-use super::journal::last_signed::{LastSigned, exposed_tip};
+use super::journal::last_signed::LastSigned;
 use super::journal::open_history::{OpenHistory, discard_copy};
 use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
 use super::ledger::backlog::{CheckpointThread, Checkpoints};
@@ -27,6 +26,7 @@ use super::ledger::{LedgerStore, checkpoint};
 use super::maintenance::check_ledger;
 use super::reader::ChainReader;
 use super::snapshots::{adoption, load};
+use super::staleness::{Site, StoredChain};
 use super::{StoreError, StoreFile, rescued};
 use crate::bounds::LAYERS_MAX;
 use fit::Fit;
@@ -105,6 +105,7 @@ impl Store {
             let database = DatabaseFile::create(file, &dir.join(file.name()))?;
             lock.files.watch_database(file, dir).map(|()| database)
         };
+        let configured = history.cloned();
         let owner = history.map(HistoryAt::current);
         let (journal, history) = match history.zip(owner.as_ref()) {
             Some((configured, at)) => {
@@ -124,6 +125,7 @@ impl Store {
         let files = Files {
             journal,
             owner,
+            configured,
             blocks: create(StoreFile::Blocks)?,
             folder: Some(Box::new(InDirectory::locked(&lock))),
             ledger: create(StoreFile::Ledger)?,
@@ -187,6 +189,7 @@ impl Store {
             blocks: DatabaseFile::on(StoreFile::Blocks, disks.blocks)?,
             ledger: DatabaseFile::on(StoreFile::Ledger, disks.ledger)?,
             owner: owner.map(|key| HistoryAt { path: PathBuf::new(), key }),
+            configured: None,
             lock: None,
         };
         files.open(genesis, |_| Ok(Checkpoints::Inline))
@@ -233,6 +236,8 @@ struct Files {
     journal: StoredJournal,
     /// The validator, if the journal is a vote history.
     owner: Option<HistoryAt>,
+    /// The same with the configured path, which a rescued history has left. `None` on custom backends.
+    configured: Option<HistoryAt>,
     blocks: DatabaseFile,
     folder: Option<Box<dyn SegmentFolder>>,
     ledger: DatabaseFile,
@@ -245,7 +250,7 @@ impl Files {
         genesis: &Genesis,
         checkpoints: impl FnOnce(&Arc<Published>) -> Result<Checkpoints, StoreError>,
     ) -> Result<Opened, StoreError> {
-        let Self { mut journal, owner, blocks, folder, ledger: mut database, lock } = self;
+        let Self { mut journal, owner, configured, blocks, folder, ledger: mut database, lock } = self;
         let (dir, network) = (lock.as_deref().map(DirectoryLock::dir), genesis.hash());
         let layout = schema::update(StoreFile::Ledger, &database, network)?;
         let is_new_ledger = layout != Layout::Current;
@@ -282,16 +287,13 @@ impl Files {
             );
         }
         let written = usable_blocks(&files, written, base.height(), journal.head.as_ref())?;
-        let is_snapshot = fit::is_snapshot(&base, written);
-        let are_from_others = is_snapshot || signer::was_away(files.signer()?, journal.filled_head()?);
-        let lowest_fitting_tip = if is_snapshot { Height(0) } else { written.recorded(base.height()) };
-        let last_signed =
-            dir.zip(owner).map(|(dir, at)| LastSigned::open(dir, at.key, network, &journal)).transpose()?;
-        if let Some(real_tip) = dir.and_then(|dir| exposed_tip(dir, &journal, network)) {
-            tracing::warn!("the vote history is stale: it lacks a signature that this node has made");
-            journal.reset(last_durable(real_tip, written, base.height()), Cause::OlderThanBlocks)?;
+        let extent = Extent::of(&files, &base, written, journal.filled_head()?)?;
+        let mut last_signed = None;
+        if let (Some(dir), Some(at), Some(configured)) = (dir, &owner, &configured) {
+            fit::check_files(&mut journal, Site { file: &at.path, dir, network }, extent)?;
+            last_signed = Some(LastSigned::open(dir, configured, network, &journal)?);
         }
-        let (fit, tip) = fit::fit(&mut journal, written, base.height(), are_from_others)?;
+        let (fit, tip) = fit::fit(&mut journal, extent)?;
         // Segments do not overwrite the note of a stop. It must not vouch for the blocks that replace lost ones.
         if files.is_migrated() && files.recorded_tip()? > written.last {
             files.record_tip(tip)?;
@@ -306,15 +308,17 @@ impl Files {
         let published = Arc::new(Published::new(database, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, lock.clone());
-        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || matches!(fit, Fit::Moved(_))) {
+        // The records of a history that has moved are replayed after the last block (D-5).
+        let has_moved = fit == Fit::Behind && extent.may_outrun(&journal);
+        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || has_moved) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
             last_commit = blocks.block(tip)?.map(|block| block.commit.clone());
         }
         let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone()));
-        if let Fit::Moved(provenance) = fit {
-            fit::adopt(&mut journal, &reader, provenance)?;
+        if fit == Fit::Behind {
+            fit::catch_up(&mut journal, StoredChain { extent, blocks: &blocks, ledger: &reader.ledger() })?;
         }
-        signer::record(blocks.files(), journal.filled_head()?, lowest_fitting_tip)?;
+        signer::record(blocks.files(), journal.filled_head()?, extent.lowest_fitting_tip())?;
         let mut past = past_of(journal.filled_head()?.history());
         if fit == Fit::Ahead {
             past.doubt = Some(Cause::NewerThanBlocks);

@@ -49,6 +49,7 @@ pub fn import_snapshot(dir: &Path, genesis: &Genesis, file: &Path, trust: Trust<
     let handover = snapshot.handover()?;
     trust.check(&handover, genesis)?;
     let _lock = DirectoryLock::acquire(dir)?;
+    crate::store::rescued::check_adopted(dir)?;
     let has = |file: StoreFile| dir.join(file.name()).exists();
     // Complete an interrupted import.
     if !has(StoreFile::Ledger) {

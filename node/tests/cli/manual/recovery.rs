@@ -3,10 +3,12 @@
 
 use crate::page::{Reader, section};
 use std::fs;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use timecoin_harness::until;
+use timecoin_harness::{run, until};
 use timecoin_node::config::GenesisFile;
 use timecoin_node::store::{HistoryAt, Store};
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::engine::{Cause, Journal, Record, Suspension};
 use timecoin_protocol::validator::Epoch;
 
@@ -125,6 +127,56 @@ fn all_validators_lose_their_histories_and_are_vouched_for_d_16() {
     is_mended(&mut reader);
 }
 
+/// Returns a testnet whose validators were all restored from an old image, and have heard its follower. Their real
+/// histories are in `old-disk/`. Also returns a script that fails if a block of the follower is replaced.
+fn restored_from_an_image() -> (TempDir, Reader, String) {
+    let (directory, mut reader) = network(1_000);
+    let mut file = GenesisFile::read(&directory.path().join("genesis.toml")).unwrap();
+    file.genesis.network = NetworkKind::Testnet;
+    fs::write(directory.path().join("genesis.toml"), file.to_toml().unwrap()).unwrap();
+    reader.run("for node in my-node node-?; do cp genesis.toml $node/; done");
+    reader.run("timed init --dir follower --genesis genesis.toml; mkdir image old-disk");
+    NODES.iter().chain(&["follower"]).for_each(|node| reader.start(node));
+    blocks_go_on(&mut reader, "follower");
+    restart_after(&mut reader, &NODES, "cp -a NODE image/");
+    let imaged = Instant::now();
+    (0..2).for_each(|_| blocks_go_on(&mut reader, "follower"));
+    NODES.iter().for_each(|node| reader.stop(node));
+    let follower = "time-cli --cookie follower/data/rpc.cookie";
+    reader.run(&format!("top=$({follower} getblockcount); echo $top $({follower} getblockhash $top)"));
+    let (top, hash) = reader.ran.out.trim().split_once(' ').unwrap();
+    let has_block = format!("time-cli --cookie my-node/data/rpc.cookie getblockhash {top} | grep {hash}");
+
+    // The validators find each other, and only then does the follower come.
+    reader.stop("follower");
+    std::thread::sleep(Duration::from_secs(61).saturating_sub(imaged.elapsed()));
+    reader.run("mv my-node node-? old-disk/; mv image/* .");
+    NODES.iter().chain(&["follower"]).for_each(|node| reader.start(node));
+    for node in NODES {
+        says(&mut reader, node, "…signing is disabled. … bring the real vote history … vouch … Or relaunch: …");
+        until("the follower's last block", || run(&mut reader.shell(&has_block.replace("my-node", node))).code == 0);
+    }
+    NODES.iter().for_each(|node| reader.stop(node));
+    (directory, reader, has_block)
+}
+
+/// Regression test: the restored validators signed other blocks before any follower had connected.
+#[test]
+fn a_restored_quorum_goes_on_from_the_followers_blocks_with_its_real_histories_d_18() {
+    let (_directory, mut reader, has_block) = restored_from_an_image();
+    NODES.iter().for_each(|node| follow(&mut reader, "With the real vote history", node));
+    is_mended(&mut reader);
+    reader.run(&has_block);
+}
+
+#[test]
+fn a_restored_quorum_goes_on_from_the_followers_blocks_after_vouching_d_18() {
+    let (_directory, mut reader, has_block) = restored_from_an_image();
+    NODES.iter().for_each(|node| follow(&mut reader, "By vouching", node));
+    is_mended(&mut reader);
+    reader.run(&has_block);
+}
+
 #[test]
 fn a_wait_that_a_wrong_date_made_long_starts_again_d_15() {
     let (directory, mut reader) = running(5);
@@ -181,7 +233,7 @@ fn a_reset_network_runs_with_the_old_keys() {
     reader.run("mkdir new; sed 's/^name = .*/name = \"second\"/' genesis.toml > new/genesis.toml");
     reader.stop("node-4");
     reader.run("rm -r node-4/data; cp new/genesis.toml node-4/");
-    let ran = timecoin_harness::run(&mut reader.shell("exec timed --config node-4/config.toml"));
+    let ran = run(&mut reader.shell("exec timed --config node-4/config.toml"));
     assert!(ran.code == 2 && ran.err.contains("\"A testnet is reset\" in RECOVERY.md"), "{}", ran.err);
     assert!(!ran.err.contains("history_file") && !reader.home.join("node-4/data").exists(), "{}", ran.err);
     NODES[..3].iter().for_each(|node| follow(&mut reader, "A testnet is reset", node));

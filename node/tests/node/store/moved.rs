@@ -105,6 +105,31 @@ fn a_note_of_version_0_5_still_exposes_a_stale_history_d_33() {
     assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
 }
 
+/// A program that embeds the node writes no `role.json`, and earlier releases write no paths into the note.
+#[cfg(unix)]
+#[test]
+fn a_copy_is_refused_once_the_original_has_signed_whichever_file_names_it_d_33() {
+    for has_paths in [true, false] {
+        let stopped = Stopped::at(3);
+        let data = stopped.data.with_extension("copy");
+        let copy = HistoryAt { path: stopped.data.with_extension("history"), ..stopped.history.clone() };
+        timecoin_harness::run(timecoin_harness::command("cp").arg("-a").args([&stopped.data, &data])).ok();
+        fs::copy(&stopped.history.path, &copy.path).unwrap();
+        if !has_paths {
+            fs::File::options().write(true).open(data.join("last.signed")).unwrap().set_len(24).unwrap();
+            let role = serde_json::json!({"dir": stopped.data, "history": stopped.history.path});
+            fs::write(data.join("role.json"), role.to_string()).unwrap();
+        }
+        let open = || Store::open_with(&data, &stopped.solo.genesis, Some(&copy));
+        assert_eq!(open().unwrap().past.doubt, None, "an equal copy has moved");
+        run_to(&stopped, 4);
+        let refusal = open().unwrap_err().to_string();
+        assert!(refusal.contains(&format!("has voted on with {}", stopped.history.path.display())), "{refusal}");
+        fs::remove_file(&stopped.history.path).unwrap();
+        assert_eq!(open().unwrap().past.doubt, Some(Cause::OlderThanBlocks), "the original's note remains");
+    }
+}
+
 #[cfg(unix)]
 #[test]
 fn a_vote_that_follows_the_deletion_of_its_history_survives_a_crash_d_32() {

@@ -6,6 +6,7 @@ use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::genesis::short;
+use crate::cli::timed::role;
 use crate::config::read_genesis;
 use crate::exit::Exit;
 use crate::platform::{link_target, make_public, with_suffix};
@@ -37,6 +38,7 @@ impl ExportArgs {
         let config = self.files.read()?;
         let genesis = read_genesis(&config.genesis)?;
         let validator = validator_of(&config)?;
+        let is_stale = role::require_real(&config)?;
         let archive = Some(config.data_dir.join(ARCHIVE)).filter(|archive| archive.exists());
         let is_archived = |archive: &&PathBuf| read_genesis(&genesis_file(archive)).is_ok_and(|old| old == genesis);
         if let Some(archive) = archive.as_ref().filter(is_archived) {
@@ -55,7 +57,9 @@ impl ExportArgs {
         let mut history = validator.as_ref().map(|(_, at)| open_history(at, genesis.hash())).transpose()?;
         if let Some(history) = &mut history {
             check_caught_up(chain.state.height, history)?;
-            history.compare_with(&chain, &config.data_dir);
+            if is_stale {
+                history.mark_stale();
+            }
         }
         let doubt = history.as_ref().and_then(OldHistory::doubt);
         let key = validator.as_ref().map(|(key, _)| key);

@@ -58,7 +58,6 @@ fn refused(error: RelaunchError) -> Failure {
 /// Returns the key and the vote history of a node, unless it only follows.
 fn validator_of(config: &NodeConfig) -> Result<Option<(SecretKey, HistoryAt)>, Failure> {
     let (Some(key_file), Some(path)) = (&config.validator_key_file, &config.history_file) else { return Ok(None) };
-    super::role::check_history(config)?;
     let key = read_key(key_file)?;
     let at = HistoryAt { path: path.clone(), key: key.public() };
     Ok(Some((key, at)))

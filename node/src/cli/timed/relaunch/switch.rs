@@ -8,13 +8,14 @@ use crate::cli::devnet::genesis_file;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
+use crate::cli::timed::role;
 use crate::config::{GenesisFile, NodeConfig, is_json};
 use crate::exit::Exit;
 use crate::platform::{create_link, is_same_disk};
 use crate::relaunch::{Carried, RelaunchError};
 use crate::store::{
-    DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, SEGMENT_FOLDER, StoreError, last_block, segment_files,
-    show_history,
+    DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, RESCUED_BLOCKS, SEGMENT_FOLDER, StoreError, last_block,
+    segment_files, show_history,
 };
 use crate::wallet::{create_private_directory, sync_directory};
 use clap::Args;
@@ -28,7 +29,7 @@ use timecoin_protocol::validator::Height;
 /// Name of [`ARCHIVE`] until it is complete.
 const UNFINISHED: &str = "old-chain.part";
 /// Files of the old network in a data directory. Without the last two, the node can start again.
-const CHAIN_FILES: [&str; 12] = [
+const CHAIN_FILES: [&str; 13] = [
     ARCHIVE,
     "held.block",
     "journal.log",
@@ -36,6 +37,7 @@ const CHAIN_FILES: [&str; 12] = [
     "next",
     "next.part",
     "peers.json",
+    RESCUED_BLOCKS,
     "snapshots",
     DAMAGE_FILE,
     SEGMENT_FOLDER,
@@ -70,6 +72,7 @@ impl SwitchArgs {
             return Err(refused(RelaunchError::NotOnOld { found, expected: carried.old_genesis }));
         }
         let lock = DirectoryLock::acquire(&config.data_dir)?;
+        role::require_real(&config)?;
         let history = validator_of(&config)?.map(|(_, at)| at);
         let unfinished = lock.dir().join(UNFINISHED);
         if found != network {

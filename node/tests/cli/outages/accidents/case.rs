@@ -17,6 +17,8 @@ pub enum Accident {
     Rename,
     /// A copy goes elsewhere, and a link takes the name, as after `mv` to another disk.
     Relocate,
+    /// The node's directory was copied to `disk/far` before its last payment. It is deleted, and no link is left.
+    Move,
 }
 
 impl Accident {
@@ -26,7 +28,7 @@ impl Accident {
             Self::Overwrite => "cp -aT ../backup/$F $F",
             Self::Replace => "rm -rf $F; cp -aT ../backup/$F $F",
             Self::Swap => "mv $F $F.away; cp -aT ../backup/$F $F",
-            Self::Delete => "rm -rf $F",
+            Self::Delete | Self::Move => "rm -rf $F",
             Self::Empty => "find $F -type f ! -path '*.rescued*' -exec truncate -s 0 {} +",
             Self::Rename => "mv $F $F.away",
             Self::Relocate => "cp -a $F $F.far && sleep 0.5 && rm -r $F && ln -sT $PWD/$F.far $F",
@@ -51,6 +53,41 @@ pub enum Ending {
     FullDisk,
 }
 
+/// The way in which the validator is run, which decides where a note can last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Environment {
+    /// All programs share one temporary directory.
+    Terminal,
+    /// The Debian unit: each run has a temporary directory of its own.
+    Service,
+    /// Compose and Helm: there is no temporary directory.
+    Container,
+}
+
+/// Something that the operator does between the accident and the start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Interlude {
+    /// A script, which may fail.
+    Command(&'static str),
+    /// A run of the node with this flag.
+    Run(&'static str),
+}
+
+const INTERLUDES: [Interlude; 12] = [
+    Interlude::Command("timed history show"),
+    Interlude::Command("timed history export moved && timed history import moved"),
+    Interlude::Command("timed db verify"),
+    Interlude::Command("timed db repair"),
+    Interlude::Command("timed db repair --delete-blocks"),
+    Interlude::Command("timed db compact"),
+    Interlude::Command("timed db migrate"),
+    Interlude::Command("timed db backup out"),
+    Interlude::Command("timed snapshot export out"),
+    Interlude::Command("timed snapshot export --data-dir backup/node/data out && timed snapshot import out"),
+    Interlude::Run("--validator-key="),
+    Interlude::Run("--set=validator.history_file=mistyped"),
+];
+
 #[derive(Debug)]
 pub struct Case {
     pub validators: u8,
@@ -66,11 +103,20 @@ pub struct Case {
     pub ending: Ending,
     /// Whether the validator goes on at a standby, which has the data of the backup.
     pub is_exported: bool,
+    pub environment: Environment,
+    /// Whether all that the node has saved at its stop is deleted, and the backup is put back unless the node has moved.
+    pub is_erased: bool,
+    pub interlude: Option<Interlude>,
 }
 
 impl Case {
+    /// Returns whether the case needs a mount namespace.
+    pub fn has_mounts(&self) -> bool {
+        self.ending == Ending::FullDisk || self.environment != Environment::Terminal
+    }
+
     pub fn draw(seed: u64) -> Self {
-        use Accident::{Delete, Empty, Overwrite, Relocate, Rename, Replace, Swap};
+        use Accident::{Delete, Empty, Move, Overwrite, Relocate, Rename, Replace, Swap};
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let has_blocks = random.random_ratio(4, 5);
         let has_segments = has_blocks && random.random();
@@ -79,7 +125,10 @@ impl Case {
         files.shuffle(random);
         // Never first, since its loss alone is no damage.
         files.insert(random.random_range(1..=files.len()), "node/data/last.signed");
+        let accidents = [Overwrite, Overwrite, Replace, Swap, Delete, Empty, Rename, Relocate, Move, Move];
+        let accident = *accidents.choose(random).unwrap();
         match random.random_range(0..8) {
+            _ if accident == Move => files = vec!["node"],
             0 => files = vec!["node"],
             1 => files = vec!["node/data", "node/history"],
             2..5 => files.truncate(random.random_range(1..files.len())),
@@ -90,12 +139,15 @@ impl Case {
             validators: if seed.is_multiple_of(2) { 1 } else { 3 },
             has_blocks,
             has_segments,
-            accident: *[Overwrite, Overwrite, Replace, Swap, Delete, Empty, Rename, Relocate].choose(random).unwrap(),
+            accident,
             late_files: files.split_off(early),
             files,
             is_restart_brief: random.random(),
             ending: *[Ending::Remedy, Ending::Stop, Ending::Kill, Ending::FullDisk].choose(random).unwrap(),
             is_exported: random.random_ratio(1, 3),
+            environment: *[Environment::Terminal, Environment::Service, Environment::Container].choose(random).unwrap(),
+            is_erased: random.random_ratio(1, 4),
+            interlude: random.random_ratio(2, 3).then(|| *INTERLUDES.choose(random).unwrap()),
         }
     }
 }

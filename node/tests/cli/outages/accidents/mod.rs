@@ -1,16 +1,19 @@
 //! Combined accidents with the files of a running validator: it signs nothing twice, and loses nothing without saying
 //! so (`STORE.md` D-32).
 //!
-//! `ACCIDENT_SEEDS=0..200` chooses the drawn cases, and `ACCIDENT_PROGRAMS` a directory with another `timed`.
+//! `ACCIDENT_SEEDS=0..300` chooses the drawn cases, and `ACCIDENT_PROGRAMS` a directory with another `timed`.
 #![cfg(target_os = "linux")]
 
 mod case;
 mod site;
 
-use case::{Accident, Case, Ending};
+use case::{Accident, Case, Ending, Environment, Interlude};
 use site::Site;
 use std::sync::Mutex;
 use timecoin_harness::{Node, can_mount, has_programs, poll, until};
+
+/// Words of a node that stops for lost files.
+const SAVING: &str = "The node saves what it can";
 
 /// Returns a validator that has made a payment final since its backup.
 fn prepare(site: &Site, case: &Case) -> Node {
@@ -28,6 +31,9 @@ fn prepare(site: &Site, case: &Case) -> Node {
     }
     let node = site.start().unwrap();
     node.await_ready();
+    if case.accident == Accident::Move {
+        site.shell("cp -a disk/node disk/far").ok();
+    }
     site.pay(&node, 5).ok();
     until("the payment at the witness", || site.paid(&site.witness) == [5, 0]);
     advance(&node);
@@ -45,7 +51,9 @@ fn suffer(site: &Site, case: &Case, mut node: Node) {
     } else {
         site.shell(&script).ok();
     }
-    until("a word about the accident", || site.log()[before..].contains("ERROR"));
+    // The first word may be about a rescue that `rm` then deletes too.
+    let word = if case.accident == Accident::Move { SAVING } else { "ERROR" };
+    until("a word about the accident", || site.log()[before..].contains(word));
     match case.ending {
         Ending::Remedy | Ending::Stop => node.process.signal("-TERM"),
         Ending::Kill => node.process.signal("-KILL"),
@@ -84,11 +92,26 @@ fn follow_advice(site: &Site, case: &Case) {
     }
 }
 
+/// Starts the validator, and runs the commands that each refusal recommends.
+fn start_as_advised(site: &Site) -> Option<Node> {
+    (0..3).find_map(|_| {
+        let before = site.log().len();
+        site.start().or_else(|| {
+            let log = site.log();
+            let is_remedy = |words: &&str| words.starts_with("mv ") || words.starts_with("cp ");
+            log[before..].split('`').filter(is_remedy).for_each(|remedy| _ = site.shell(remedy).ok());
+            if log.contains("`timed db repair") {
+                site.shell("timed db repair");
+            }
+            None
+        })
+    })
+}
+
 /// Waits until the validator signs again, and checks what it signs. Returns its reason if it does not sign.
 fn resume(site: &Site, case: &Case, top: u64) -> Result<(), String> {
     let before = site.log().len();
-    let repaired = || site.log().contains("`timed db repair").then(|| site.shell("timed db repair"));
-    let node = site.start().or_else(|| repaired().and_then(|_| site.start())).ok_or("it does not start")?;
+    let node = start_as_advised(site).ok_or("it does not start")?;
     let assert_one_chain = || {
         let logs = site.log() + &site.network.log("witness");
         assert!(!logs.contains("there are two histories"), "signed twice: a node has found a fork");
@@ -122,17 +145,30 @@ fn resume(site: &Site, case: &Case, top: u64) -> Result<(), String> {
 
 /// Returns whether the validator signs again.
 fn check(case: &Case) -> bool {
-    if case.ending == Ending::FullDisk && !(can_mount() && has_programs(&["nsenter"])) {
+    if case.has_mounts() && !(can_mount() && has_programs(&["nsenter"])) {
         return true;
     }
     let mut site = Site::new(case);
     suffer(&site, case, prepare(&site, case));
     let (told, top) = (site.log(), site.witness.height());
-    follow_advice(&site, case);
+    let is_erased = case.is_erased && told.contains(SAVING);
+    if is_erased {
+        site.shell("rm -rf disk/node; [ -e disk/far ] || cp -a backup/node disk/").ok();
+    } else {
+        follow_advice(&site, case);
+    }
+    if case.accident == Accident::Move {
+        site.home = "disk/far";
+    }
     // On a copy, so that the start must do without this repair, and no peer has helped yet.
     let copy = "rm -rf copy; cp -aL disk/node/data copy; timed db repair --data-dir copy >&2";
     let stats = site.shell(&format!("{copy}; timed --json db stats --data-dir copy"));
     let kept = if stats.code == 0 { stats.json()["last_block"].as_u64().unwrap_or_default() } else { 0 };
+    match case.interlude {
+        Some(Interlude::Command(script)) => drop(site.shell(script)),
+        Some(Interlude::Run(flag)) => site.start_with(flag).into_iter().for_each(|node| _ = node.stop("-TERM")),
+        None => {}
+    }
     if case.is_exported && site.shell("timed history export moved").code == 0 {
         site.home = "standby";
         site.shell("mkdir standby; cp -a backup/node/data standby/; timed history import moved").ok();
@@ -145,6 +181,8 @@ fn check(case: &Case) -> bool {
 
     // Other validators can decide one more block with the node's last vote.
     let top = top.saturating_sub(u64::from(case.validators > 1));
+    // The saved blocks were then deleted by the operator, or were still at the old place.
+    let kept = if is_erased || case.accident == Accident::Move { top } else { kept };
     // A node that has ended cannot save a file, so its next start must report the loss.
     let could_save = case.late_files.is_empty() && matches!(case.ending, Ending::Remedy | Ending::Stop);
     let reports = if could_save { told.clone() } else { site.log() };
@@ -158,7 +196,8 @@ fn check(case: &Case) -> bool {
     if let Err(reason) = &resumed {
         let lacks_block = reason.contains("needs block") && (case.is_exported || !could_save);
         let lacks_history = case.ending == Ending::FullDisk && told.contains("It is lost");
-        assert!(lacks_block || lacks_history, "halted: {reason}");
+        let is_exposed = is_erased && reason.contains("signing disabled");
+        assert!(lacks_block || lacks_history || is_exposed, "halted: {reason}");
     }
     resumed.is_ok()
 }
@@ -166,7 +205,7 @@ fn check(case: &Case) -> bool {
 #[test]
 fn drawn_accidents_make_no_validator_sign_twice_d_32() {
     let seeds = std::env::var("ACCIDENT_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
-    let (first, end) = seeds.split_once("..").expect("a range such as 0..200");
+    let (first, end) = seeds.split_once("..").expect("a range such as 0..300");
     let seeds = Mutex::new(first.parse::<u64>().unwrap()..end.parse().unwrap());
     let has_failed = |seed: &u64| {
         let case = Case::draw(*seed);
@@ -190,6 +229,9 @@ fn restore(files: &[&'static str]) -> Case {
         is_restart_brief: true,
         ending: Ending::Remedy,
         is_exported: false,
+        environment: Environment::Terminal,
+        is_erased: false,
+        interlude: None,
     }
 }
 
@@ -217,6 +259,58 @@ fn blocks_that_move_to_another_disk_outlast_a_stop_d_32() {
 fn an_export_takes_the_rescued_history_d_32() {
     let case = Case { accident: Accident::Replace, has_blocks: false, ..restore(&["node/history"]) };
     assert!(check(&Case { ending: Ending::Stop, is_exported: true, ..case }));
+}
+
+/// Regression test: the service lost the note with its temporary directory, and a container had no place for it.
+#[test]
+fn a_restore_after_an_accident_is_exposed_in_the_shipped_environments_d_33() {
+    for environment in [Environment::Service, Environment::Container] {
+        let case = Case { accident: Accident::Delete, environment, is_erased: true, ..restore(&["node/data"]) };
+        assert!(!check(&case) || !can_mount());
+    }
+}
+
+/// Regression test: the old node created its directory again, so the copy no longer counted as moved, and signed.
+#[test]
+fn a_node_that_is_moved_while_it_runs_is_led_to_its_history_and_its_blocks_d_33() {
+    for validators in [1, 3] {
+        let case = Case { validators, accident: Accident::Move, ..restore(&["node"]) };
+        let mut site = Site::new(&case);
+        let node = prepare(&site, &case);
+        let top = node.height();
+        site.home = "disk/far";
+        site.shell("timed history export moved").fails_with("never run two nodes");
+        suffer(&site, &case, node);
+        for words in ["history export moved", "history create --never-signed", "relaunch export", "run"] {
+            let refused = site.shell(&format!("timed {words} >&2"));
+            assert!(
+                refused.code == 2 && refused.err.contains("disk/node/history.rescued-"),
+                "{words}: {}",
+                refused.err
+            );
+        }
+        let verdict = site.shell("timed db repair; timed db repair");
+        assert!(verdict.out.trim_end().ends_with("cannot sign with its vote history"), "{}", verdict.out);
+        let remedies = verdict.err.rsplit_once("is an old copy").unwrap().1.split('`').skip(1).step_by(2);
+        remedies.for_each(|remedy| _ = site.shell(remedy).ok());
+        let stats = site.shell("timed db repair >&2; timed --json db stats").ok().json();
+        assert!(stats["last_block"].as_u64() >= Some(top), "{stats}");
+        resume(&site, &case, top).unwrap();
+    }
+}
+
+/// Regression test: the import of a snapshot succeeded, and the next start put the saved data over its result.
+#[test]
+fn saved_data_is_put_back_before_anything_is_imported_d_32() {
+    let case = restore(&[]);
+    let site = Site::new(&case);
+    let mut node = prepare(&site, &case);
+    site.shell("rm disk/node/data/{blocks,ledger}.redb").ok();
+    assert_eq!(node.process.wait().code(), Some(4));
+    site.shell("timed snapshot export --data-dir backup/node/data out").ok();
+    site.shell("timed snapshot import out").fails_with("put that back with `timed db repair");
+    site.shell("timed history export moved; timed history import moved; timed db verify").ok();
+    resume(&site, &case, site.witness.height()).unwrap();
 }
 
 /// Returns a sole validator that has stopped itself during or after `accident`.
@@ -312,6 +406,13 @@ fn no_command_trusts_a_history_that_a_start_would_call_stale_d_16_d_33() {
         site.shell("timed history export moved").fails_with("is an old copy");
         assert_eq!(site.shell("timed --json history show").ok().json()["signing"], "disabled");
         assert!(site.shell("timed db verify").err.contains("is an old copy"));
+        site.shell("timed db repair --delete-blocks").fails_with("is an old copy");
+        // Without a data directory, nothing keeps the old copy from being exported.
+        site.shell(
+            "cp -p disk/node/history old; timed history export --data-dir none --set validator.history_file=old stale",
+        )
+        .ok();
+        site.shell("timed history import stale").fails_with("is an old copy");
         site.shell("mv real disk/node/history; timed history export moved").ok();
     }
 }

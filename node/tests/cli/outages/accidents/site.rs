@@ -1,6 +1,6 @@
 //! A validator with its files in `disk/node`, without which nothing becomes final, and a follower as its witness.
 
-use super::case::{Case, Ending};
+use super::case::{Case, Ending, Environment};
 use crate::outages::LONG_EPOCH;
 use std::fs::{File, read_to_string};
 use std::process::Command;
@@ -11,11 +11,28 @@ const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 pub struct Site {
     pub witness: Node,
     pub others: Vec<Node>,
-    /// A process that keeps the mount namespace in which `disk/` is small.
+    /// A process that keeps the mount namespace in which `disk/` is small, or `/var/cache` is that of the environment.
     mounts: Option<Process>,
     pub network: NetworkDirectory,
     /// The directory with the validator's history and data.
     pub home: &'static str,
+    environment: Environment,
+}
+
+/// Returns whether the shipped files of an environment provide the directory for notes.
+fn has_cache(environment: Environment) -> bool {
+    let containers = [
+        include_str!("../../../../../docker/compose.yaml"),
+        include_str!("../../../../../docker/cluster.yaml"),
+        include_str!("../../../../../docker/helm/timecoin/templates/_node.tpl"),
+    ];
+    match environment {
+        Environment::Terminal => false,
+        Environment::Service => {
+            include_str!("../../../../debian/timed.service").contains("\nCacheDirectory=timecoin\n")
+        }
+        Environment::Container => containers.iter().all(|file| file.contains("/var/cache/timecoin")),
+    }
 }
 
 impl Site {
@@ -25,11 +42,18 @@ impl Site {
         let witness = Node::start(network.timed("witness").arg("--set=rpc.cookie_file="));
         let others =
             (2..=case.validators).map(|number| witness.join(network.timed(&format!("node-{number}")))).collect();
-        let mut site = Self { witness, others, mounts: None, network, home: "disk/node" };
-        if case.ending == Ending::FullDisk {
-            let mount =
-                "mkdir disk; exec unshare -m sh -ec 'mount -t tmpfs -o size=320m disk disk; echo; exec sleep 1h'";
-            let mounts = Process::start(&mut site.command(mount));
+        let mut site =
+            Self { witness, others, mounts: None, network, home: "disk/node", environment: case.environment };
+        if case.has_mounts() {
+            let mut script = "mount -t tmpfs cache /var/cache".to_owned();
+            if has_cache(case.environment) {
+                script += "; mkdir /var/cache/timecoin";
+            }
+            if case.ending == Ending::FullDisk {
+                script += "; mount -t tmpfs -o size=320m disk disk";
+            }
+            let mount = format!("mkdir disk; exec unshare -m sh -ec '{script}; echo; exec sleep 1h'");
+            let mounts = Process::start(&mut site.command(&mount));
             site.mounts.insert(mounts).line().unwrap();
         }
         site.shell("mkdir -p disk/node backup; mv node-1/validator.key.history disk/node/history").ok();
@@ -43,7 +67,12 @@ impl Site {
         }
         shell.args(["bash", "-euc", &format!("cd \"$0\"; {script}"), text(&self.network.path(""))]);
         let programs = std::env::var("ACCIDENT_PROGRAMS").map(|dir| dir + ":").unwrap_or_default();
-        shell.env("TMPDIR", self.network.path("")).env("PATH", programs + &installed_path());
+        let temporary = match self.environment {
+            Environment::Terminal => self.network.path(""),
+            Environment::Service => tempfile::tempdir_in(self.network.path("")).unwrap().keep(),
+            Environment::Container => self.network.path("none"),
+        };
+        shell.env("TMPDIR", temporary).env("PATH", programs + &installed_path());
         shell.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
         shell.envs([
             ("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0"),
@@ -62,10 +91,14 @@ impl Site {
 
     /// Starts the validator, unless it refuses.
     pub fn start(&self) -> Option<Node> {
+        self.start_with("")
+    }
+
+    pub fn start_with(&self, flags: &str) -> Option<Node> {
         let log = File::options().append(true).create(true).open(self.network.path("node-1/node.log")).unwrap();
         // With a new peer id, no peer waits for the connection of a killed run to time out.
-        let timed = "exec timed --json run --set rpc.cookie_file= --set node.key_file=$$.key";
-        let mut process = Process::start(self.command(timed).stderr(log));
+        let timed = format!("exec timed --json run --set rpc.cookie_file= --set node.key_file=$$.key {flags}");
+        let mut process = Process::start(self.command(&timed).stderr(log));
         let ready = serde_json::from_str::<serde_json::Value>(&process.line()?).unwrap();
         (ready["event"] == "ready").then_some(Node { process, ready })
     }
