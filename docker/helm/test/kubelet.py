@@ -1,6 +1,6 @@
 """A stand-in for the kubelet and the cluster's DNS: runs the API server's pods under Docker.
 
-It restarts no container, so that a crash is never hidden.
+It restarts a container only when a test asks for it, so that a crash is never hidden.
 """
 
 import _thread
@@ -146,6 +146,10 @@ class Kubelet:
         self.containers[container_of(pod)] = pod["metadata"]["name"]
         run("docker", "start", container_of(pod))
 
+    def restart(self, pod: Object) -> None:
+        """Starts the container of a pod again after it has ended. The pod keeps its volumes, also an `emptyDir`."""
+        run("docker", "start", container_of(pod))
+
     def volume(self, pod: Object, volume: Object) -> Path | None:
         """Prepares the directory of a volume. Returns None if its claim does not exist."""
         group = pod["spec"]["securityContext"]["fsGroup"]
@@ -154,13 +158,18 @@ class Kubelet:
             if directory:
                 apply_fs_group(directory, group, 0o660)
             return directory
+        directory = self.work / container_of(pod) / str(volume["name"])
+        if "emptyDir" in volume:
+            directory.mkdir(parents=True, exist_ok=True)
+            directory.chmod(0o777)
+            apply_fs_group(directory, group, 0o660)
+            return directory
         if source := volume.get("secret"):
             data = get("secret", source["secretName"])["data"]
             files = {item["path"]: base64.b64decode(data[item["key"]]) for item in source["items"]}
         else:
             source = volume["configMap"]
             files = {name: text.encode() for name, text in get("configmap", source["name"])["data"].items()}
-        directory = self.work / container_of(pod) / str(volume["name"])
         for name, content in files.items():
             path = directory / name
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -8,7 +8,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack, closing
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 import control_plane
@@ -75,6 +76,15 @@ def refused(text: str, *command: str) -> None:
     assert ran.returncode != 0 and text in ran.stderr, f"{command}: {ran.stderr}"
 
 
+@contextmanager
+def paused(container: str) -> Iterator[None]:
+    run("docker", "pause", container)
+    try:
+        yield
+    finally:
+        run("docker", "unpause", container)
+
+
 def wrong_values_are_refused() -> None:
     run("helm", "lint", "--strict", CHART, *VALUES, "--set=validators={a}")
     for value, text in [
@@ -110,8 +120,7 @@ def a_pod_that_hangs_raises_node_down(work: Path) -> None:
         ask = scraping.start(work, stack)
         until("five targets", lambda: ask('count(up{job="timed"} == 1) == 5'))
         pod = get("pod", f"{FOLLOWER}-0")
-        run("docker", "pause", container_of(pod))
-        stack.callback(run, "docker", "unpause", container_of(pod))
+        stack.enter_context(paused(container_of(pod)))
         alert = f'alertname="NodeDown", alertstate="firing", instance="{pod["status"]["podIP"]}:24102"'
         until("NodeDown", lambda: ask(f"ALERTS{{{alert}}}"))
         assert not ask('ALERTS{alertname="NotWatched", alertstate="firing"}')
@@ -197,6 +206,39 @@ def a_history_with_votes_can_be_shown_but_not_replaced() -> None:
     until("node-1 votes again", votes)
 
 
+def a_restarted_container_does_not_sign_with_restored_volumes(work: Path, kubelet: Kubelet) -> None:
+    node = "node-2"
+    pod = get("pod", f"{node}-0")
+    container = container_of(pod)
+    volumes = [volume for name in [f"data-{node}-0", f"history-{node}"] if (volume := kubelet.claim(name))]
+    backup = work / "backup"
+    backup.mkdir()
+
+    def restore() -> None:
+        run("cp", "--archive", *backup.iterdir(), work)
+
+    def height() -> int:
+        return int(run("kubectl", "exec", f"{node}-0", "--", "time-cli", "getblockcount"))
+
+    await_status(node, "This node votes")
+    # Both volumes are of one moment, as in a snapshot. Otherwise the data could expose the history.
+    with paused(container):
+        run("cp", "--archive", *volumes, backup)
+    copied_height = height()
+    until(f"{node} signs on", lambda: height() >= copied_height + 3)
+    with paused(container):
+        restore()
+    assert run("docker", "wait", container) == "4"
+    # The second restore also deletes what the node has rescued, as `rsync --delete` does.
+    run("find", *volumes, "-mindepth", "1", "-delete")
+    restore()
+    kubelet.restart(pod)
+    await_status(node, "signing is disabled")
+    # Its peers disable signing too, but only if they are reached in time. This line comes from the note alone.
+    log = attempt("docker", "logs", container).stderr
+    assert "lacks a signature that this node has made" in log, f"{node} has not found its note"
+
+
 def check(work: Path, stack: ExitStack) -> None:
     begin = time.monotonic()
 
@@ -225,6 +267,8 @@ def check(work: Path, stack: ExitStack) -> None:
     passed("a new install votes again")
     a_history_with_votes_can_be_shown_but_not_replaced()
     passed("a validator has followed for a while, and votes again")
+    a_restarted_container_does_not_sign_with_restored_volumes(work, kubelet)
+    passed("a validator has not signed with restored volumes")
     assert not page.unread, f"never run: {page.unread}"
     failed = [(name, code) for name, code in kubelet.exits if code != 0]
     assert failed == [("node-1-1", 2)], failed

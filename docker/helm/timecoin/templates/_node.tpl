@@ -142,11 +142,15 @@ spec:
             {{- if $isValidator }}
             - {name: keys, mountPath: /keys, readOnly: true}
             - {name: history, mountPath: /history}
+            - {name: cache, mountPath: /var/cache/timecoin}
             {{- end }}
       volumes:
         - {name: network, configMap: {name: {{ .root.Release.Name }}-genesis}}
         {{- if $isValidator }}
         - {name: history, persistentVolumeClaim: {claimName: history-{{ .name }}}}
+        # A validator that stops for lost files notes its last signature here, which exposes a restored vote history.
+        # No restore of a claim reaches the note. It outlasts a restart of the container, but not the pod.
+        - {name: cache, emptyDir: {sizeLimit: 1Mi}}
         - name: keys
           secret:
             secretName: {{ quote .name }}
