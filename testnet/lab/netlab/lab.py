@@ -86,14 +86,17 @@ class Lab:
         """Returns the addresses of the test accounts."""
         return [account["address"] for account in self.dev_endpoints["accounts"]]
 
-    def genesis(self, validators: Sequence[Node], *, epoch_blocks: int = 600, block_ms: int = 1000) -> None:
-        """Declares the validators as operators do, and funds the test accounts.
+    def genesis(
+        self, validators: Sequence[Node], *, epoch_blocks: int = 600, block_ms: int = 1000, accounts: Sequence[str] = ()
+    ) -> None:
+        """Declares the validators as operators do, and funds `accounts`, or else the test accounts.
 
+        The addresses decide the kind of network, so the test accounts make a devnet.
         If an old node has been made, the older release writes the files, so that both releases can read them.
         """
         old_nodes = [node for node in self._nodes if node.bin_dir != self.bin_dir]
         timed = (old_nodes[0].bin_dir if old_nodes else self.bin_dir) / "timed"
-        accounts = self.accounts()
+        accounts = accounts or self.accounts()
         declarations = [node.declare(timed, accounts[-1]) for node in validators]
         rules = ["--epoch-blocks", epoch_blocks, "--block-time", 1000]
         funds = [f"--fund={account}=1000000" for account in accounts]

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import re
+import signal
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Self
@@ -95,6 +96,14 @@ class Node:
         self._started().wait(30)
         return self
 
+    def freeze(self) -> None:
+        """Halts the node with SIGSTOP, so that it neither writes nor sends anything."""
+        self._started().send_signal(signal.SIGSTOP)
+
+    def thaw(self) -> None:
+        """Undoes `freeze`."""
+        self._started().send_signal(signal.SIGCONT)
+
     def is_running(self) -> bool:
         return self._started().poll() is None
 
@@ -111,6 +120,10 @@ class Node:
 
     def height(self) -> int:
         return int(self.rpc("getblockcount"))
+
+    def signing(self) -> str:
+        """Returns the state of the validator key: "enabled", "recovering", "disabled" or "no_key"."""
+        return str(self.rpc("masternodestatus")["signing"])
 
     def peers(self) -> list[JsonObject]:
         return list(self.rpc("getpeerinfo"))
@@ -160,6 +173,10 @@ class Node:
     def healthcheck(self) -> str:
         """Returns the output of `timed healthcheck`."""
         return run(self.bin_dir / "timed", "healthcheck", "--config", self.config, ns=self.ns, check=False)
+
+    def command(self, *words: str) -> str:
+        """Returns the output of a command of `timed` for this node, which must succeed."""
+        return run(self.bin_dir / "timed", *words, "--config", self.config, "--set=rpc.cookie_file=", ns=self.ns)
 
     def log(self) -> str:
         return self.log_file.read_text()

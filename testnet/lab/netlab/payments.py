@@ -61,6 +61,21 @@ def send(lab: Lab, node: Node, seconds: float = 45) -> float | None:
     return max(0.01, round(time.monotonic() - start, 2))
 
 
+class TestnetWallet:
+    """A new wallet for a testnet, where the test accounts are not valid."""
+
+    def __init__(self, lab: Lab, name: str) -> None:
+        passphrase = WORK / f"{name}.passphrase"
+        passphrase.write_text("the passphrase of the lab\n")
+        self._command = [lab.bin_dir / "time-cli", "--keystore", WORK / f"{name}.json", "--passphrase-file", passphrase]
+        created = json.loads(run(*self._command, "--json", "wallet", "create", "--network", "testnet"))
+        self.address: str = created["addresses"][0]
+
+    def send(self, node: Node, payee: str, amount: int) -> None:
+        """Pays whole TIME at a node. Raises a `CommandError` unless the payment becomes final."""
+        run(*self._command, "send", payee, amount, ns=node.ns, timeout=30)
+
+
 def _endpoints(lab: Lab, nodes: Sequence[Node]) -> JsonObject:
     described = [
         {

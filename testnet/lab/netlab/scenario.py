@@ -38,6 +38,11 @@ def scenario(play: Callable[[Lab], Verdict]) -> Scenario:
     return Scenario(play, needs_old=False)
 
 
+def long_scenario(play: Callable[[Lab], Verdict]) -> Scenario:
+    """Declares a scenario that has to outwait long times of the product."""
+    return Scenario(play, needs_old=False, seconds_max=360)
+
+
 def scenario_with_old(play: Callable[[Lab], Verdict]) -> Scenario:
     """Declares a scenario that has nodes of an older release."""
     return Scenario(play, needs_old=True)
