@@ -152,31 +152,18 @@ class Network:
 
     def vouch(self) -> str:
         """Follows the remedy for lost histories. Returns the figure."""
-        took = self._vouch_once(self.validators)
-        figure = "after vouching"
-        if not self._has_new_block():
-            # The follower holds a vote for the next block, until it restarts.
-            figure = "after vouching twice, with a restart of the follower,"
-            took = self._vouch_once(self.nodes)
-        if not self._has_new_block():
-            raise ProductError(f"{figure} signing is disabled again")
-        self._check_payments()
-        return f"{figure} a block {after(took)}"
-
-    def _vouch_once(self, restarted: list[Node]) -> float:
-        """Returns the seconds from the start until there is a new block, or signing is disabled again."""
-        for node in restarted:
+        # The follower must stop too, which makes it forget the votes for the next block. A validator that has vouched
+        # may sign before it hears of its old vote, and the two would be evidence against it.
+        for node in self.nodes:
             node.stop()
         for node in self.validators:
             (node.dir / HISTORY).unlink()
             node.command("history", "create", "--never-signed")
-        for node in restarted:
+        for node in self.nodes:
             node.resume()
-
-        def has_outcome() -> bool:
-            return self._has_new_block() or any(node.signing() == "disabled" for node in self.validators)
-
-        return self._await("a new block after vouching", has_outcome)
+        took = self._await("a new block after vouching", self._has_new_block)
+        self._check_payments()
+        return f"after vouching a block {after(took)}"
 
     def _has_new_block(self) -> bool:
         # The validators may have decided one block that never reached the follower.
