@@ -109,8 +109,8 @@ class Network:
     def restore(self, start_at: float) -> str:
         """Starts the validators from the image at a monotonic time. They must disable signing. Returns the figure."""
         for node in self.validators:
-            shutil.copy(node.dir / HISTORY, _real_history(node))
-            shutil.rmtree(node.dir)
+            shutil.rmtree(_former_disk(node), ignore_errors=True)
+            node.dir.rename(_former_disk(node))
             run("cp", "--archive", _image(node), node.dir)
         time.sleep(max(0, start_at - time.monotonic()))
         self._chain = {at: self.follower.rpc("getblockhash", at) for at in range(1, self.follower.height() + 1)}
@@ -143,7 +143,9 @@ class Network:
         """Follows the first remedy. Returns the figure."""
         for node in self.validators:
             node.stop()
-            shutil.copy(_real_history(node), node.dir / HISTORY)
+            moved = WORK / "moved.history"
+            run(node.bin_dir / "timed", "history", "export", "--config", _former_disk(node) / "config.toml", moved)
+            node.command("history", "import", str(moved))
         for node in self.validators:
             node.resume()
         took = self._await("a new block with the real histories", self._has_new_block)
@@ -216,8 +218,8 @@ def _image(node: Node) -> Path:
     return WORK / f"{node.name}.image"
 
 
-def _real_history(node: Node) -> Path:
-    return WORK / f"{node.name}.history"
+def _former_disk(node: Node) -> Path:
+    return WORK / f"{node.name}.former"
 
 
 def _restored(lab: Lab, validator_count: int) -> Verdict:
