@@ -109,8 +109,8 @@ class Network:
     def restore(self, start_at: float) -> str:
         """Starts the validators from the image at a monotonic time. They must disable signing. Returns the figure."""
         for node in self.validators:
-            shutil.copy(node.dir / HISTORY, _real_history(node))
-            shutil.rmtree(node.dir)
+            shutil.rmtree(_former_disk(node), ignore_errors=True)
+            node.dir.rename(_former_disk(node))
             run("cp", "--archive", _image(node), node.dir)
         time.sleep(max(0, start_at - time.monotonic()))
         self._chain = {at: self.follower.rpc("getblockhash", at) for at in range(1, self.follower.height() + 1)}
@@ -143,7 +143,9 @@ class Network:
         """Follows the first remedy. Returns the figure."""
         for node in self.validators:
             node.stop()
-            shutil.copy(_real_history(node), node.dir / HISTORY)
+            moved = WORK / "moved.history"
+            run(node.bin_dir / "timed", "history", "export", "--config", _former_disk(node) / "config.toml", moved)
+            node.command("history", "import", str(moved))
         for node in self.validators:
             node.resume()
         took = self._await("a new block with the real histories", self._has_new_block)
@@ -152,31 +154,18 @@ class Network:
 
     def vouch(self) -> str:
         """Follows the remedy for lost histories. Returns the figure."""
-        took = self._vouch_once(self.validators)
-        figure = "after vouching"
-        if not self._has_new_block():
-            # The follower holds a vote for the next block, until it restarts.
-            figure = "after vouching twice, with a restart of the follower,"
-            took = self._vouch_once(self.nodes)
-        if not self._has_new_block():
-            raise ProductError(f"{figure} signing is disabled again")
-        self._check_payments()
-        return f"{figure} a block {after(took)}"
-
-    def _vouch_once(self, restarted: list[Node]) -> float:
-        """Returns the seconds from the start until there is a new block, or signing is disabled again."""
-        for node in restarted:
+        # The follower must stop too, which makes it forget the votes for the next block. A validator that has vouched
+        # may sign before it hears of its old vote, and the two would be evidence against it.
+        for node in self.nodes:
             node.stop()
         for node in self.validators:
             (node.dir / HISTORY).unlink()
             node.command("history", "create", "--never-signed")
-        for node in restarted:
+        for node in self.nodes:
             node.resume()
-
-        def has_outcome() -> bool:
-            return self._has_new_block() or any(node.signing() == "disabled" for node in self.validators)
-
-        return self._await("a new block after vouching", has_outcome)
+        took = self._await("a new block after vouching", self._has_new_block)
+        self._check_payments()
+        return f"after vouching a block {after(took)}"
 
     def _has_new_block(self) -> bool:
         # The validators may have decided one block that never reached the follower.
@@ -229,8 +218,8 @@ def _image(node: Node) -> Path:
     return WORK / f"{node.name}.image"
 
 
-def _real_history(node: Node) -> Path:
-    return WORK / f"{node.name}.history"
+def _former_disk(node: Node) -> Path:
+    return WORK / f"{node.name}.former"
 
 
 def _restored(lab: Lab, validator_count: int) -> Verdict:
