@@ -16,7 +16,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::bounds::tip_age_ms_max;
 use timecoin_protocol::engine::{Admitted, Event, Path, RejectReason, Signing, Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
@@ -223,7 +225,12 @@ impl ViewWriter {
 
     /// Reports a change of the signing state to the operator.
     fn signing(&self, signing: &Signing) {
-        match (Outlook { signing: *signing, ..Outlook::of(&self.view) }.reason(), signing) {
+        let outlook = Outlook { signing: *signing, ..Outlook::of(&self.view) };
+        let genesis = &self.view.genesis;
+        let is_stale = self.view.tip_age().millis() > tip_age_ms_max(genesis.params.block_interval_ms);
+        match (outlook.reason(), signing) {
+            // The next event enables signing.
+            _ if outlook.needs_no_answer() && (!is_stale || genesis.network == NetworkKind::Devnet) => {}
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")
             }

@@ -35,7 +35,7 @@ pub fn reason(signing: &Signing) -> Option<String> {
     match signing {
         Signing::NoKey | Signing::Enabled => None,
         Signing::Recovering { heard, total } if is_listening(*heard, *total) => Some(
-            "if the last block is old, this node first listens for 10 s for later ones that this key has signed"
+            "the last block is old, so this node first listens for 10 s for later ones that this key has signed"
                 .to_owned(),
         ),
         Signing::Recovering { heard, total } => Some(format!(
@@ -61,7 +61,7 @@ const WAIT_MS_MAX: u64 = 3_600_000;
 pub const fn remedy(signing: &Signing) -> &'static str {
     match signing {
         Signing::NoKey | Signing::Enabled => "Nothing needs to be done.",
-        Signing::Recovering { heard, total } if is_listening(*heard, *total) => "Nothing needs to be done.",
+        Signing::Recovering { heard, total } if is_listening(*heard, *total) => "Wait for that.",
         Signing::Recovering { .. } => {
             "This takes seconds once enough validators can be reached; if too few are connected, \
              `timed healthcheck --verbose` names the missing ones. A validator that is still fetching its own \
@@ -70,10 +70,10 @@ pub const fn remedy(signing: &Signing) -> &'static str {
         Signing::Disabled(Suspension { cause: Cause::OwnSignature, .. }) => {
             "Stop every other node that has this key. Waiting helps only while blocks are decided. Otherwise bring the real \
              vote history with `timed history export` and `import`, which loses nothing. If it is lost, let this node fetch \
-             the last block, stop it, remove its vote history, and vouch with `timed history create --never-signed`. That \
-             forgets final payments that are in no block, and risks a slashing for votes that peers still hold. Or relaunch: \
-             that keeps such payments if an export or a receipt has them, but all nodes and wallets must move. RECOVERY.md \
-             has the steps."
+             the last block, stop all nodes of the network, followers too, remove this vote history, and vouch with `timed \
+             history create --never-signed`. That forgets final payments that are in no block, and any node that ran on can \
+             get the key slashed. Or relaunch: that keeps such payments if an export or a receipt has them, but all nodes and \
+             wallets must move. RECOVERY.md has the steps."
         }
         Signing::Disabled(_) => "Waiting helps only while blocks are decided; otherwise follow RECOVERY.md.",
     }
@@ -116,6 +116,12 @@ impl Outlook {
             }
             (None, signing) => reason(&signing),
         }
+    }
+
+    /// Returns whether only listening could prolong the recovery. Every start of a quorum by itself passes that state.
+    pub(crate) fn needs_no_answer(&self) -> bool {
+        let has_quorum = matches!(self.signing, Signing::Recovering { heard, total } if is_listening(heard, total));
+        has_quorum && self.awaited_tip.is_none()
     }
 
     /// Returns whether the blocks up to `tip` are arriving.
@@ -200,7 +206,7 @@ mod tests {
             (disabled(Cause::OwnSignature, 0), None, Deciding, "Stop every other node"),
             (disabled(Cause::OwnSignature, 0), None, Stalled, "Stop every other node"),
             (recovering, None, Deciding, "This takes seconds once"),
-            (Signing::Recovering { heard: Weight(3), total: Weight(4) }, None, Stalled, "Nothing needs"),
+            (Signing::Recovering { heard: Weight(3), total: Weight(4) }, None, Stalled, "Wait for that"),
             (recovering, Some(Height(7)), Fetching, "Nothing needs"),
             (recovering, Some(Height(7)), Stalled, "Peers claim that block"),
             (recovering, Some(Height(8)), Fetching, "If no peer has that block"),

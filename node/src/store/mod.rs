@@ -85,6 +85,7 @@ pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
 pub(crate) use journal::history_files::{check_history, peek_history};
+pub(crate) use journal::last_signed::forget_origin;
 pub(crate) use journal::open_history::current_history;
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;

@@ -22,6 +22,7 @@ use super::journal::last_signed::{noted_entries, noted_role};
 use super::journal::{JournalHead, Provenance, StoredJournal};
 use super::ledger::base::Base;
 use super::ledger::overlay::Overlay;
+use super::ledger::rebuild::replay;
 use super::open::{Extent, usable_blocks};
 use super::open_file::id_at;
 use super::{HistoryHead, Role, StoreError, StoreFile, current_history, rescued};
@@ -31,6 +32,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use timecoin_client::text::quoted;
 use timecoin_protocol::engine::has_unrecorded_precommit;
+use timecoin_protocol::genesis::Params;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
@@ -40,13 +42,23 @@ use timecoin_protocol::validator::Height;
 pub(crate) enum Stale {
     /// A node is running with the real history, which is this file.
     InUse(PathBuf),
-    /// The real history is at hand, and belongs at `target`. `saved_data` is the directory in which its node has saved
-    /// blocks (D-32), and the one that needs them.
-    Outrun { real: PathBuf, target: PathBuf, saved_data: Option<(PathBuf, PathBuf)> },
+    /// The real history is at hand, and belongs at `target`.
+    Outrun { real: PathBuf, target: PathBuf, data: RealData },
     /// A note names a later signature, made at this tip.
     Noted(Height),
     /// The stored blocks are later.
     Blocks,
+}
+
+/// The place of the blocks that belong to the real history.
+#[derive(Debug)]
+pub(crate) enum RealData {
+    /// They are in this node's data directory, or are lost.
+    Here,
+    /// Its node has saved them in `from` (D-32), and this node needs them in `to`.
+    Saved { from: PathBuf, to: PathBuf },
+    /// They are in the original of this node's data directory, which can still run.
+    Original(PathBuf),
 }
 
 /// The files of a validator.
@@ -72,6 +84,8 @@ pub(super) struct StoredChain<'a> {
 pub(crate) enum Candidate<'a> {
     /// The one that a start would use now.
     Present,
+    /// The same, as the source of a relaunch. Its export promises to list all votes, so no excuse for later blocks counts.
+    Relaunched,
     /// The one that an import of this file would leave.
     Imported(&'a Path),
     /// The one that vouching for this key would leave.
@@ -85,10 +99,11 @@ pub(crate) fn staleness(
     configured: &Path,
     dir: &Path,
     network: GenesisHash,
+    params: impl FnOnce() -> Option<Params>,
 ) -> Option<Stale> {
     let file = &current_history(configured);
     let history = &match candidate {
-        Candidate::Present => peek(file).ok()??,
+        Candidate::Present | Candidate::Relaunched => peek(file).ok()??,
         Candidate::Imported(export) => {
             let mut history = StoredJournal::read(StoreFile::History, InMemoryBackend::new()).ok()?;
             history.import(read_exported(export).ok()?.0).ok()?;
@@ -107,8 +122,14 @@ pub(crate) fn staleness(
         let head = history.head.as_ref()?;
         let written = usable_blocks(&files, files.written(base.height()).ok()?, base.height(), Some(head)).ok()?;
         let extent = Extent::of(&files, &base, written, head).ok()?;
+        if matches!(candidate, Candidate::Relaunched) && !head.history()?.is_retired && extent.is_newer_than(head.tip) {
+            return Some(Stale::Blocks);
+        }
         let blocks = base.blocks(files, written.last).ok()?;
-        judge(history, None, Some(StoredChain { extent, blocks: &blocks, ledger: &Overlay::new(base) })).ok()?
+        // After a crash, the ledger lacks the epochs of the last blocks.
+        let needs_epochs = extent.is_newer_than(head.tip) && extent.may_outrun(history) && base.height() < written.last;
+        let ledger = if needs_epochs { replay(base, &blocks, &params()?).ok()?.0 } else { Overlay::new(base) };
+        judge(history, None, Some(StoredChain { extent, blocks: &blocks, ledger: &ledger })).ok()?
     };
     judge(history, Some(Site { file, dir, network }), None).ok()?.or_else(by_blocks)
 }
@@ -164,9 +185,13 @@ fn real_history(history: &StoredJournal, head: &HistoryHead, site: Site<'_>, rol
     if (Some(voted), other.last_number()) <= (head.voted, history.last_number()) {
         return None;
     }
-    let has_saved = !is_same_file(&role.dir, site.dir) && rescued::is_waiting(&role.dir);
-    let saved_data = has_saved.then(|| (role.dir.clone(), site.dir.to_owned()));
-    Some(Stale::Outrun { real: link_target(&real), target: link_target(site.file), saved_data })
+    let data = match role.dir.clone() {
+        dir if is_same_file(&dir, site.dir) => RealData::Here,
+        from if rescued::is_waiting(&from) => RealData::Saved { from, to: site.dir.to_owned() },
+        dir if dir.join(StoreFile::Blocks.name()).exists() => RealData::Original(dir),
+        _ => RealData::Here,
+    };
+    Some(Stale::Outrun { real: link_target(&real), target: link_target(site.file), data })
 }
 
 /// Returns whether two paths lead to one file. Some systems have no ids, and a mount gives a file a second real path.
@@ -231,18 +256,24 @@ impl fmt::Display for Stale {
         let word = |path: &Path| quoted(&path.to_string_lossy());
         match self {
             Self::InUse(real) => write!(f, "a node runs with the real one, {}", word(real)),
-            Self::Outrun { real, target, saved_data } => {
+            Self::Outrun { real, target, data } => {
                 let (real, target) = (word(real), word(target));
-                write!(
-                    f,
-                    "the validator has voted on with {real}, so any other history is an old copy. Make sure that no node \
-                     runs with that file, and run `mv {real} {target}`"
-                )?;
-                let Some((from, to)) = saved_data else { return Ok(()) };
-                write!(f, ". Bring the blocks that it has saved with `cp -Rp {}/*.rescued {}`", word(from), word(to))
+                write!(f, "the validator has voted on with {real}, so any other history is an old copy. ")?;
+                let bring = format!("Make sure that no node runs with that file, and run `mv {real} {target}`");
+                match data {
+                    RealData::Here => write!(f, "{bring}"),
+                    RealData::Saved { from, to } => {
+                        let (from, to) = (word(from), word(to));
+                        write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
+                    }
+                    // The history alone would leave both nodes unable to sign.
+                    RealData::Original(dir) => {
+                        write!(f, "Its blocks are in {}. Start it there, or move both as in MOVING.md", word(dir))
+                    }
+                }
             }
             Self::Noted(_) => write!(f, "it is an old copy: it lacks a signature that this node has made. {REMEDY}"),
-            Self::Blocks => write!(f, "it is an old copy: its data directory has later blocks. {REMEDY}"),
+            Self::Blocks => write!(f, "it is an old copy: the data directory has later blocks. {REMEDY}"),
         }
     }
 }

@@ -79,6 +79,20 @@ fn a_kept_network_continues_its_chain_with_the_same_keys() {
 
 /// Regression test: the network was "ready", stood still, and named no cause.
 #[test]
+fn a_copy_of_a_kept_network_runs_beside_its_original_d_33() {
+    let directory = tempfile::tempdir().unwrap();
+    let [home, copy] = ["devnet", "copy"].map(|name| directory.path().join(name));
+    let start = |home: &Path| {
+        let mut dev = Dev::start(&["--data-dir", text(home), "--validators", "1"]);
+        assert!(dev.event("payment")["block"].as_u64().unwrap() > 0);
+        dev
+    };
+    start(&home).stop("-TERM");
+    run(command("cp").arg("-a").args([&home, &copy])).ok();
+    [start(&home), start(&copy)].into_iter().for_each(|dev| _ = dev.stop("-TERM"));
+}
+
+#[test]
 fn a_validator_that_has_lost_its_vote_history_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let kept = ["--data-dir", text(directory.path()), "--validators", "2"];

@@ -69,7 +69,8 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
 /// Returns the proof that a start would find `candidate` stale, if it would (D-33).
 pub(super) fn staleness(config: &NodeConfig, candidate: Candidate<'_>) -> Option<Stale> {
     let path = configured_history(config)?;
-    store::staleness(candidate, &path, &config.data_dir, network_of(config)?)
+    let params = || Some(read_genesis(&config.genesis).ok()?.params);
+    store::staleness(candidate, &path, &config.data_dir, network_of(config)?, params)
 }
 
 /// Returns the network of a validator. Its history may be all that is left of a broken disk.
@@ -92,9 +93,9 @@ pub(super) fn warn_if_stale(config: &NodeConfig, genesis: &Genesis, output: Outp
     stale_history(config, genesis).inspect(|refusal| output.warn(&refusal.to_string())).is_some()
 }
 
-/// Fails if the real vote history is known and is not the configured one. Otherwise returns whether that is stale.
-pub(super) fn require_real(config: &NodeConfig) -> Result<bool, StoreError> {
-    match staleness(config, Candidate::Present).zip(configured_history(config)) {
+/// Fails if the real vote history is known and is not `candidate`. Otherwise returns whether that is stale.
+pub(super) fn require_real(config: &NodeConfig, candidate: Candidate<'_>) -> Result<bool, StoreError> {
+    match staleness(config, candidate).zip(configured_history(config)) {
         Some((stale, path)) if stale.names_real() => Err(stale.refusal(&current_history(&path))),
         stale => Ok(stale.is_some()),
     }

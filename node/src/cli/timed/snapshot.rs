@@ -7,7 +7,7 @@ use crate::cli::timed::role;
 use crate::clock::Clock;
 use crate::config::GenesisFile;
 use crate::exit::Exit;
-use crate::store::{SnapshotSummary, Trust, export_snapshot, import_snapshot};
+use crate::store::{Candidate, SnapshotSummary, Trust, export_snapshot, import_snapshot};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::path::PathBuf;
@@ -70,7 +70,7 @@ impl SnapshotCommand {
             Self::Import(Import { files, block, file }) => {
                 let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
-                role::require_real(&config)?;
+                role::require_real(&config, Candidate::Present)?;
                 role::warn_if_stale(&config, &network.genesis, output);
                 let now_ms = Clock::start().now().millis();
                 let checkpoints = [config.checkpoints, network.checkpoints].concat();

@@ -11,12 +11,13 @@
 //! lost files repeats the note outside its own directories (D-32).
 
 use super::{Provenance, StoredJournal};
-use crate::platform::{anchored, ownership};
+use crate::platform::{anchored, link_target, ownership};
 use crate::store::directory::failed;
 use crate::store::{HistoryAt, Role, StoreError};
-use crate::wallet::sync_directory;
+use crate::wallet::{directory_of, sync_directory};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -40,7 +41,7 @@ pub(in crate::store) struct LastSigned {
     owner: [u8; 32],
     /// The fields, and then the paths as JSON.
     content: Vec<u8>,
-    outside: [PathBuf; 2],
+    outside: Vec<PathBuf>,
 }
 
 impl LastSigned {
@@ -55,17 +56,18 @@ impl LastSigned {
         let is_void = history.provenance() == Some(Provenance::Vouched);
         let owner = owner(configured.key, network);
         let outside = outside(dir, &owner);
+        // Without links, which may lead elsewhere after a move.
+        let role = Role { dir: resolved(dir), history: Some(resolved(&link_target(&configured.path))) };
+        let content = with_role(Fields::default().as_flattened(), &role);
         let open = || {
-            let file = File::options().read(true).write(true).create(true).truncate(is_void).open(&path)?;
+            let mut file = File::options().read(true).write(true).create(true).truncate(is_void).open(&path)?;
             if is_void {
+                file.write_all(&content)?;
                 file.sync_all()?;
                 outside.iter().for_each(|note| _ = std::fs::remove_file(note));
             }
             FileBackend::new(file).map_err(io::Error::other)
         };
-        let role = Role { dir: anchored(dir), history: Some(anchored(&configured.path)) };
-        // JSON cannot hold a path that is not Unicode. The fields then stand alone.
-        let content = [Fields::default().as_flattened(), &serde_json::to_vec(&role).unwrap_or_default()].concat();
         Ok(Self { file: open().map_err(failed("open", &path))?, owner, content, outside })
     }
 
@@ -86,16 +88,31 @@ impl LastSigned {
             sync_directory(directory)
         };
         for note in &self.outside {
-            let _ = write(note, crate::wallet::directory_of(note));
+            let _ = write(note, directory_of(note));
         }
     }
 }
 
-/// Returns the paths of the notes outside the data directory `dir`.
-fn outside(dir: &Path, owner: &[u8; 32]) -> [PathBuf; 2] {
-    let id = blake3::keyed_hash(owner, anchored(dir).as_os_str().as_encoded_bytes());
-    let name = format!("timecoin-{:.16}.signed", id.to_hex().as_str());
-    [PathBuf::from(CACHE_DIRECTORY), std::env::temp_dir()].map(|directory| directory.join(&name))
+/// Returns the paths of the notes outside the data directory `dir`. Version 0.6.0 knows it only by its configured name.
+fn outside(dir: &Path, owner: &[u8; 32]) -> Vec<PathBuf> {
+    let mut notes = Vec::new();
+    for dir in BTreeSet::from([anchored(dir), resolved(dir)]) {
+        let id = blake3::keyed_hash(owner, dir.as_os_str().as_encoded_bytes());
+        let name = format!("timecoin-{:.16}.signed", id.to_hex().as_str());
+        notes.extend([Path::new(CACHE_DIRECTORY).join(&name), std::env::temp_dir().join(name)]);
+    }
+    notes
+}
+
+/// Returns `path` without links. A rescued history may have left no file there.
+fn resolved(path: &Path) -> PathBuf {
+    let in_directory = || Some(directory_of(path).canonicalize().ok()?.join(path.file_name()?));
+    path.canonicalize().ok().or_else(in_directory).unwrap_or_else(|| anchored(path))
+}
+
+/// Returns the content of a note. JSON cannot hold a path that is not Unicode, and the fields then stand alone.
+fn with_role(fields: &[u8], role: &Role) -> Vec<u8> {
+    [fields, &serde_json::to_vec(role).unwrap_or_default()].concat()
 }
 
 /// Returns the key of the checksum, so that a note of another validator or network counts as none.
@@ -114,6 +131,26 @@ pub(in crate::store) fn noted_role(dir: &Path) -> Option<Role> {
     let content = std::fs::read(dir.join(LAST_SIGNED_FILE)).ok()?;
     // The note is overwritten in place, so the end of longer paths may follow.
     serde_json::Deserializer::from_slice(content.get(size_of::<Fields>()..)?).into_iter().next()?.ok()
+}
+
+/// Adds the paths of the last start to a note that has none, as before the first signature or after version 0.6.0.
+/// This start may sign nothing, and would then erase the only way back to the real history.
+pub(in crate::store) fn keep_origin(dir: &Path) -> io::Result<()> {
+    let role = Role::at_last_start(dir).filter(|role| role.history.is_some() && noted_role(dir).is_none());
+    let Some(role) = role else { return Ok(()) };
+    let path = dir.join(LAST_SIGNED_FILE);
+    let mut fields = std::fs::read(&path).unwrap_or_default();
+    fields.resize(size_of::<Fields>(), 0);
+    File::options().write(true).create(true).truncate(false).open(path)?.write_all(&with_role(&fields, &role))
+}
+
+/// Makes a copied data directory independent of its original. That is safe only if it belongs to a network of its own.
+pub(crate) fn forget_origin(dir: &Path) {
+    for (name, role) in [(LAST_SIGNED_FILE, noted_role(dir)), (Role::FILE, Role::at_last_start(dir))] {
+        if role.is_some_and(|role| role.dir != resolved(dir)) {
+            let _ = std::fs::remove_file(dir.join(name)); // the start reports a directory that it cannot write to
+        }
+    }
 }
 
 /// Returns the tips and entry numbers that are noted for `key` in and outside the data directory `dir`. `history` is

@@ -68,7 +68,7 @@ pub(super) fn check_files(journal: &mut StoredJournal, site: Site<'_>, extent: E
         None => Ok(()),
         // The setting may have been changed on purpose, and this file claims nothing about earlier votes.
         Some(stale @ Stale::Outrun { .. }) if is_begun_anew => {
-            tracing::warn!("this vote history is new, but {stale}, or correct validator.history_file");
+            tracing::warn!("this vote history is new; is validator.history_file mistyped? Note that {stale}");
             Ok(())
         }
         Some(Stale::Noted(real_tip)) => {

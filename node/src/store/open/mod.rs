@@ -14,7 +14,7 @@ use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
-use super::journal::last_signed::LastSigned;
+use super::journal::last_signed::{LastSigned, keep_origin};
 use super::journal::open_history::{OpenHistory, discard_copy};
 use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
 use super::ledger::backlog::{CheckpointThread, Checkpoints};
@@ -101,6 +101,7 @@ impl Store {
             tracing::warn!("an earlier run has lost files; the data that it saved is put back");
         }
         adoption::finish(dir, genesis)?;
+        keep_origin(dir).map_err(failed("note the vote history's path in", dir))?;
         let create = |file: StoreFile| {
             let database = DatabaseFile::create(file, &dir.join(file.name()))?;
             lock.files.watch_database(file, dir).map(|()| database)

@@ -172,6 +172,7 @@ fn a_restored_quorum_goes_on_from_the_followers_blocks_with_its_real_histories_d
 #[test]
 fn a_restored_quorum_goes_on_from_the_followers_blocks_after_vouching_d_18() {
     let (_directory, mut reader, has_block) = restored_from_an_image();
+    reader.stop("follower");
     NODES.iter().for_each(|node| follow(&mut reader, "By vouching", node));
     is_mended(&mut reader);
     reader.run(&has_block);

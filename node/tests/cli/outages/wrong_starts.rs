@@ -50,3 +50,25 @@ fn a_validator_runs_without_its_key_only_on_purpose() {
     run(export.args(["history", "export", "exported"]).args(moved).current_dir(network.path("node-1"))).ok();
     Node::start(&mut keyless()).stop("-TERM");
 }
+
+/// Regression test: the ledger's checkpoint lacked the epochs of the later blocks, so the import found no proof.
+#[test]
+fn a_stale_export_is_refused_beside_the_blocks_of_a_killed_node_d_33() {
+    let network = NetworkDirectory::with_epochs(1, 5);
+    let mut node = Node::start(&mut network.timed("node-1"));
+    node.await_height(12);
+    node.process.signal("-STOP");
+    std::fs::copy(network.path("node-1/validator.key.history"), network.path("node-1/old")).unwrap();
+    node.process.signal("-CONT");
+    node.await_blocks(4);
+    node.process.kill();
+    for lost in ["node-1/validator.key.history", "node-1/data/last.signed"] {
+        std::fs::remove_file(network.path(lost)).unwrap();
+    }
+    let history = |words: &str| {
+        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+        run(timed.args(words.split(' ')).arg("--config=config.toml").current_dir(network.path("node-1")))
+    };
+    history("history export stale --history-file=old --data-dir=none").ok();
+    history("history import stale").fails_with("the data directory has later blocks");
+}

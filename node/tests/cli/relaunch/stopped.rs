@@ -155,6 +155,13 @@ fn a_killed_node_and_a_follower_without_early_blocks_export_the_same_ledger_and_
 }
 
 #[test]
+fn vouching_gives_an_export_no_weight_d_33() {
+    let mut net = Stopped::new();
+    net.run("rm net/node-2/validator.key.history; timed history create @2 --never-signed; timed relaunch export @2");
+    assert!(net.reader.ran.err.contains("stands for no weight"), "{}", net.reader.ran.err);
+}
+
+#[test]
 fn only_complete_vote_histories_count_and_too_few_need_a_flag() {
     let mut net = Stopped::new();
     net.run("timed relaunch export @1; rm net/node-2/validator.key.history; timed relaunch export @2");

@@ -29,7 +29,7 @@ const RECOVERY_AGAIN_MS: u64 = 500;
 /// Maximum number of validators asked in one round. The largest sets answer within a few seconds.
 const RECOVERY_ASKED_MAX: usize = 64;
 /// Time for which a validator listens on a stale chain, in milliseconds. A follower redials within 6,250 ms (N-18),
-/// and the rest is for the handshake, its status and one block.
+/// plus up to 2,000 ms for a dial that the dead machine has dropped. The rest is for the handshake, a status and a block.
 const LISTENING_MS: u64 = 10_000;
 
 /// Progress of asking a quorum for our own signatures.

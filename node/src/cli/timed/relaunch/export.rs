@@ -12,7 +12,7 @@ use crate::exit::Exit;
 use crate::platform::{link_target, make_public, with_suffix};
 use crate::relaunch::{Export, RelaunchError};
 use crate::status::signing;
-use crate::store::{LongWork, OldHistory, Remains, StoreError};
+use crate::store::{Candidate, LongWork, OldHistory, Remains, StoreError};
 use crate::wallet::{PrivateFileError, directory_of, sync_directory};
 use clap::Args;
 use serde_json::json;
@@ -38,7 +38,7 @@ impl ExportArgs {
         let config = self.files.read()?;
         let genesis = read_genesis(&config.genesis)?;
         let validator = validator_of(&config)?;
-        let is_stale = role::require_real(&config)?;
+        let is_stale = role::require_real(&config, Candidate::Relaunched)?;
         let archive = Some(config.data_dir.join(ARCHIVE)).filter(|archive| archive.exists());
         let is_archived = |archive: &&PathBuf| read_genesis(&genesis_file(archive)).is_ok_and(|old| old == genesis);
         if let Some(archive) = archive.as_ref().filter(is_archived) {

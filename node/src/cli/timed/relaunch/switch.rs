@@ -14,8 +14,8 @@ use crate::exit::Exit;
 use crate::platform::{create_link, is_same_disk};
 use crate::relaunch::{Carried, RelaunchError};
 use crate::store::{
-    DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, RESCUED_BLOCKS, SEGMENT_FOLDER, StoreError, last_block,
-    segment_files, show_history,
+    Candidate, DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, RESCUED_BLOCKS, SEGMENT_FOLDER, StoreError,
+    last_block, segment_files, show_history,
 };
 use crate::wallet::{create_private_directory, sync_directory};
 use clap::Args;
@@ -72,7 +72,7 @@ impl SwitchArgs {
             return Err(refused(RelaunchError::NotOnOld { found, expected: carried.old_genesis }));
         }
         let lock = DirectoryLock::acquire(&config.data_dir)?;
-        role::require_real(&config)?;
+        role::require_real(&config, Candidate::Present)?;
         let history = validator_of(&config)?.map(|(_, at)| at);
         let unfinished = lock.dir().join(UNFINISHED);
         if found != network {

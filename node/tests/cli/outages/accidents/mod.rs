@@ -299,6 +299,41 @@ fn a_node_that_is_moved_while_it_runs_is_led_to_its_history_and_its_blocks_d_33(
     }
 }
 
+/// Regression test: the run replaced `role.json`, and a copy that had not signed yet had no other way to its original.
+#[test]
+fn a_run_that_signs_nothing_keeps_the_way_to_the_real_history_d_33() {
+    for flag in ["--validator-key=", "--set=validator.history_file=mistyped"] {
+        let interlude = Some(Interlude::Run(flag));
+        assert!(check(&Case { accident: Accident::Move, has_blocks: false, interlude, ..restore(&["node"]) }));
+    }
+}
+
+/// Regression test: the noted path led through the link to the copy itself.
+#[test]
+fn a_move_behind_a_link_is_noticed_d_33() {
+    let case = Case { accident: Accident::Move, ..restore(&["node"]) };
+    let mut site = Site::new(&case);
+    site.shell("ln -s disk current").ok();
+    site.home = "current/node";
+    suffer(&site, &case, prepare(&site, &case));
+    site.shell("mkdir other; mv disk/far other/node; ln -sfT other current; rm timecoin-*.signed").ok();
+    site.shell("timed run >&2").fails_with("disk/node/history.rescued-");
+    resume(&site, &case, site.witness.height()).unwrap();
+}
+
+/// Regression test: the remedy took the history from the original, and left both without the means to sign.
+#[test]
+fn a_copy_points_to_an_original_that_can_still_run_d_33() {
+    let case = restore(&[]);
+    let mut site = Site::new(&case);
+    prepare(&site, &case).stop("-TERM");
+    site.home = "backup/node";
+    let refused = site.shell("timed run >&2");
+    assert!(refused.err.contains("disk/node/data. Start it there") && !refused.err.contains("`mv"), "{}", refused.err);
+    site.home = "disk/node";
+    resume(&site, &case, site.witness.height()).unwrap();
+}
+
 /// Regression test: the import of a snapshot succeeded, and the next start put the saved data over its result.
 #[test]
 fn saved_data_is_put_back_before_anything_is_imported_d_32() {
