@@ -57,8 +57,8 @@ pub(crate) enum RealData {
     Here,
     /// Its node has saved them in `from` (D-32), and this node needs them in `to`.
     Saved { from: PathBuf, to: PathBuf },
-    /// They are in the original of this node's data directory, which can still run.
-    Original(PathBuf),
+    /// They are in `from`, the original of this node's data directory `to`, which can still run.
+    Original { from: PathBuf, to: PathBuf },
 }
 
 /// The files of a validator.
@@ -188,7 +188,7 @@ fn real_history(history: &StoredJournal, head: &HistoryHead, site: Site<'_>, rol
     let data = match role.dir.clone() {
         dir if is_same_file(&dir, site.dir) => RealData::Here,
         from if rescued::is_waiting(&from) => RealData::Saved { from, to: site.dir.to_owned() },
-        dir if dir.join(StoreFile::Blocks.name()).exists() => RealData::Original(dir),
+        from if from.join(StoreFile::Blocks.name()).exists() => RealData::Original { from, to: site.dir.to_owned() },
         _ => RealData::Here,
     };
     Some(Stale::Outrun { real: link_target(&real), target: link_target(site.file), data })
@@ -267,8 +267,13 @@ impl fmt::Display for Stale {
                         write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
                     }
                     // The history alone would leave both nodes unable to sign.
-                    RealData::Original(dir) => {
-                        write!(f, "Its blocks are in {}. Start it there, or move both as in MOVING.md", word(dir))
+                    RealData::Original { from, to } => {
+                        let (from, to) = (word(from), word(to));
+                        write!(
+                            f,
+                            "Its blocks are in {from}. Start it there. Or give that place up, and replace the files here: \
+                             run `cp -Rp {from}/. {to}` and `mv {real} {target}`"
+                        )
                     }
                 }
             }

@@ -86,7 +86,8 @@ fn nodes_on_two_histories_come_together_on_the_one_of_the_checkpoint_t_4() {
 #[test]
 fn a_node_that_contradicts_a_checkpoint_starts_after_either_remedy_t_2() {
     let mut site = Site::solo();
-    site.run("cp -a my-node twin; rm twin/node.key");
+    // Without the way back to its original, as on another machine.
+    site.run("cp -a my-node twin; rm twin/node.key twin/data/last.signed twin/data/role.json");
     site.start("my-node");
     site.await_blocks("my-node");
     site.await_blocks("my-node");

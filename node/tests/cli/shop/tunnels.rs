@@ -12,6 +12,9 @@ use tokio::net::{TcpListener, TcpStream};
 /// A spelling of 127.0.0.1 that the wallet takes for a name. So the proxy applies, and yet nothing leaves this machine.
 const HOST: &str = "0x7f000001";
 
+/// An address that TLS accepts as a server's name, unlike [`HOST`]. The system sends nothing when TCP is tried with it.
+const BROADCAST: &str = "255.255.255.255";
+
 /// A server that notes the first HTTP head of each connection, and joins the connection to another server.
 struct Relay {
     address: SocketAddr,
@@ -73,12 +76,13 @@ fn payments_and_subscriptions_reach_a_node_that_only_the_proxy_reaches() {
     let shop = net.address(SHOP);
     for scheme in ["http", "https"] {
         let is_tls = scheme == "https";
+        let host = if is_tls { BROADCAST } else { HOST };
         let secured = |server, name| if is_tls { tls_before(&net, server, name) } else { server };
         let node = Relay::start(if is_tls { net.port.address() } else { public.address() }, 200);
-        let proxy = Relay::start(secured(node.address, HOST), 200);
+        let proxy = Relay::start(secured(node.address, host), 200);
         let setting = format!("{scheme}://ann:p%40ss@{}", secured(proxy.address, "127.0.0.1"));
         let cookie = if is_tls { format!("--cookie {}", net.cookie().display()) } else { String::new() };
-        let rpc = format!("--rpc {scheme}://{HOST}:{} {cookie}", closed.address().port());
+        let rpc = format!("--rpc {scheme}://{host}:{} {cookie}", closed.address().port());
         let watch = format!("{rpc} watch {shop} --progress {scheme} --from 1 --exec true");
         let mut watcher = Process::start(&mut behind(&net, &setting, &watch));
         until("a WebSocket", || node.saw("websocket") > 0);

@@ -328,9 +328,10 @@ fn a_copy_points_to_an_original_that_can_still_run_d_33() {
     let mut site = Site::new(&case);
     prepare(&site, &case).stop("-TERM");
     site.home = "backup/node";
-    let refused = site.shell("timed run >&2");
-    assert!(refused.err.contains("disk/node/data. Start it there") && !refused.err.contains("`mv"), "{}", refused.err);
+    site.shell("timed run >&2").fails_with("disk/node/data. Start it there");
     site.home = "disk/node";
+    start_as_advised(&site).unwrap().stop("-TERM");
+    site.home = "backup/node";
     resume(&site, &case, site.witness.height()).unwrap();
 }
 
