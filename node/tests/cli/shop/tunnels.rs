@@ -57,7 +57,7 @@ impl Relay {
 fn public_net() -> (Net, Port) {
     let (mut net, port) = (Net::new(), Port::reserve());
     let listen = format!("rpc.public_listen={}", port.address());
-    net.restart_with(&["--set", &listen, "--set", &format!("rpc.allowed_hosts={HOST}")]);
+    net.restart_with(&["--set", &listen, "--set", &format!("rpc.allowed_hosts={HOST},{BROADCAST}")]);
     (net, port)
 }
 
