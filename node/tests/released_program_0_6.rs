@@ -12,7 +12,8 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
 
-const _: fn(SlashedStake) -> (Height, Vec<Slashing>, Vec<PublicKey>) = |it| (it.height, it.slashings, it.accused);
+const _: fn(SlashedStake) -> (Height, Vec<Slashing>) = |it| (it.height, it.slashings);
+const _: fn(SlashedStake) -> Vec<PublicKey> = |it| it.accused;
 const _: fn(Slashing) -> (PublicKey, Height, Vec<SlashedOutput>) = |it| (it.validator, it.height, it.outputs);
 const _: fn(SlashedOutput) -> (Txid, u32, Height) = |it| (it.txid, it.vout, it.height);
 const _: fn(SlashedOutput) -> (Owner, Amount) = |it| (it.owner, it.amount);

@@ -287,7 +287,6 @@ fn backup(arguments: &BackupArgs, output: Output) -> Result<Exit, Failure> {
         BackupError::Refused(text) => Failure::from(Misuse::Other(text)),
         BackupError::Store(error) => error.into(),
     })?;
-    role::warn_if_stale(&config, &genesis, output);
     let event = if missing.is_empty() { "backed_up" } else { "incomplete" };
     output.result(&json!({"event": event, "blocks": blocks, "copied": copied, "missing": missing}), || {
         let named = |heights: &Heights| if heights.is_empty() { "no blocks".to_owned() } else { heights.to_string() };
