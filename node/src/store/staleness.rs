@@ -261,7 +261,7 @@ impl fmt::Display for Stale {
                 write!(f, "the validator has voted on with {real}, so any other history is an old copy. ")?;
                 let bring = format!("Make sure that no node runs with that file, and run `mv {real} {target}`");
                 match data {
-                    RealData::Here => write!(f, "{bring}"),
+                    RealData::Here => write!(f, "{bring}, or set validator.history_file to it"),
                     RealData::Saved { from, to } => {
                         let (from, to) = (word(from), word(to));
                         write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")

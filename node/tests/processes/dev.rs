@@ -89,7 +89,7 @@ fn a_copy_of_a_kept_network_runs_beside_its_original_d_33() {
     };
     start(&home).stop("-TERM");
     run(command("cp").arg("-a").args([&home, &copy])).ok();
-    [start(&home), start(&copy)].into_iter().for_each(|dev| _ = dev.stop("-TERM"));
+    [start(&home), start(&copy)].into_iter().for_each(|dev| dev.stop("-TERM"));
 }
 
 #[test]

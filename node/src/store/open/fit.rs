@@ -62,15 +62,8 @@ impl Extent {
 
 /// Refuses a stale vote history if the files of `site` name the real one. Otherwise resets it, which disables signing.
 pub(super) fn check_files(journal: &mut StoredJournal, site: Site<'_>, extent: Extent) -> Result<(), StoreError> {
-    let head = journal.filled_head()?.history();
-    let is_begun_anew = !journal.is_complete() && head.is_some_and(|head| head.voted.is_none());
     match judge(journal, Some(site), None)? {
         None => Ok(()),
-        // The setting may have been changed on purpose, and this file claims nothing about earlier votes.
-        Some(stale @ Stale::Outrun { .. }) if is_begun_anew => {
-            tracing::warn!("this vote history is new; is validator.history_file mistyped? Note that {stale}");
-            Ok(())
-        }
         Some(Stale::Noted(real_tip)) => {
             tracing::warn!("the vote history is stale: it lacks a signature that this node has made");
             journal.reset(last_durable(real_tip, extent.written, extent.checkpoint), Cause::OlderThanBlocks)

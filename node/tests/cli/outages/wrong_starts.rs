@@ -51,6 +51,17 @@ fn a_validator_runs_without_its_key_only_on_purpose() {
     Node::start(&mut keyless()).stop("-TERM");
 }
 
+/// Regression test: that run took in a further block, which made the real history look old and halted the chain.
+#[test]
+fn a_mistyped_history_file_is_refused_d_33() {
+    let network = NetworkDirectory::with_epochs(1, LONG_EPOCH);
+    Node::start(&mut network.timed("node-1")).await_blocks(2);
+    for _ in 0..2 {
+        run(network.timed("node-1").arg("--history-file=mistyped")).fails_with("or set validator.history_file to it");
+    }
+    Node::start(&mut network.timed("node-1")).await_blocks(2);
+}
+
 /// Regression test: the ledger's checkpoint lacked the epochs of the later blocks, so the import found no proof.
 #[test]
 fn a_stale_export_is_refused_beside_the_blocks_of_a_killed_node_d_33() {
