@@ -53,7 +53,8 @@ fn each_remedy_for_a_retired_history_works() {
     site.set("new-node", "validator.key_file", "");
     site.works("new-node");
     site.set("new-node", "validator.key_file", "validator.key");
-    site.run("rm new-node/validator.key.history");
+    // That remedy is for a key without any history.
+    site.run("rm new-node/validator.key.history my-node/validator.key.history");
     site.start("new-node");
     site.await_votes("new-node");
 }
