@@ -84,7 +84,7 @@ pub(super) struct StoredChain<'a> {
 pub(crate) enum Candidate<'a> {
     /// The one that a start would use now.
     Present,
-    /// The same, as the source of a relaunch. Its export promises to list all votes, so no excuse for later blocks counts.
+    /// The present history in a relaunch. Its export promises to list all votes, so no excuse for later blocks counts.
     Relaunched,
     /// The one that an import of this file would leave.
     Imported(&'a Path),
@@ -150,7 +150,7 @@ pub(super) fn judge(
     if let Some(proof) = site.and_then(|site| roles.iter().find_map(|role| real_history(history, head, site, role))) {
         return Ok(Some(proof));
     }
-    // Such a history signs nothing anyway, or its operator has declared that earlier signatures no longer count.
+    // A doubted or retired history signs nothing anyway. Vouching declares that earlier signatures no longer count.
     if head.doubt.is_some() || head.is_retired || history.provenance() == Some(Provenance::Vouched) {
         return Ok(None);
     }

@@ -237,7 +237,7 @@ struct Files {
     journal: StoredJournal,
     /// The validator, if the journal is a vote history.
     owner: Option<HistoryAt>,
-    /// The same with the configured path, which a rescued history has left. `None` on custom backends.
+    /// The validator with its configured path, which a rescued history has left. `None` on custom backends.
     configured: Option<HistoryAt>,
     blocks: DatabaseFile,
     folder: Option<Box<dyn SegmentFolder>>,
