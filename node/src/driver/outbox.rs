@@ -4,7 +4,7 @@
 use crate::bounds::GOSSIP_INTERVAL_MS;
 use std::sync::Arc;
 use timecoin_protocol::bounds::{GOSSIP_TRANSACTIONS_BYTES_TARGET, GOSSIP_TRANSACTIONS_MAX};
-use timecoin_protocol::codec::encode;
+use timecoin_protocol::codec::append;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::transaction::Transaction;
 
@@ -47,17 +47,24 @@ pub(super) fn pack(transactions: &[Arc<Transaction>], repeat: u64) -> Vec<Vec<u8
         let len = transaction.encoded_len();
         let full = batch.len() >= GOSSIP_TRANSACTIONS_MAX || bytes + len > GOSSIP_TRANSACTIONS_BYTES_TARGET;
         if full && !batch.is_empty() {
-            messages.push(encode(&(&batch, repeat)));
+            messages.push(message(&batch, bytes, repeat));
             batch.clear();
             bytes = 0;
         }
         bytes += len;
         batch.push(transaction);
     }
-    // A list of references has the same encoding as a list of values, and a tuple the same as the
-    // batch (W-1).
-    messages.push(encode(&(&batch, repeat)));
+    messages.push(message(&batch, bytes, repeat));
     messages
+}
+
+/// Encodes a batch whose transactions have `bytes` together.
+fn message(batch: &[&Arc<Transaction>], bytes: usize, repeat: u64) -> Vec<u8> {
+    // The count and `repeat` take at most nine bytes each.
+    let mut message = Vec::with_capacity(bytes + 18);
+    // A list of references has the same encoding as a list of values, and a tuple the same as the batch (W-1).
+    append(&(batch, repeat), &mut message);
+    message
 }
 
 #[cfg(test)]

@@ -3,20 +3,30 @@
 
 use crate::bounds::latency_buckets;
 use crate::query::{RpcError, code};
+use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::time::Duration;
 
-/// Name and value of a label.
-type Label = (&'static str, &'static str);
+/// The labels of a finished call. Unlike a list of pairs, a struct spares each call the hashing of their names.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Finished {
+    method: &'static str,
+    outcome: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Timed {
+    method: &'static str,
+}
 
 /// Finished calls by method and outcome, and how long they took.
 #[derive(Clone, Debug)]
 pub struct Calls {
-    finished: Family<[Label; 2], Counter>,
-    durations: Family<[Label; 1], Histogram, fn() -> Histogram>,
+    finished: Family<Finished, Counter>,
+    durations: Family<Timed, Histogram, fn() -> Histogram>,
 }
 
 impl Default for Calls {
@@ -43,8 +53,8 @@ impl Calls {
     /// Counts one finished call.
     pub(super) fn note(&self, method: &'static str, error: Option<&RpcError>, time: Duration) {
         let outcome = error.map_or("ok", outcome);
-        self.finished.get_or_create(&[("method", method), ("outcome", outcome)]).inc();
-        self.durations.get_or_create(&[("method", method)]).observe(time.as_secs_f64());
+        self.finished.get_or_create(&Finished { method, outcome }).inc();
+        self.durations.get_or_create(&Timed { method }).observe(time.as_secs_f64());
     }
 }
 

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::codec::{Decode, Encode, encode};
+use timecoin_protocol::codec::{Decode, Encode, append, encode};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
@@ -300,6 +300,16 @@ impl BlockFiles {
     }
 }
 
+/// Size of a block without its transfers, in bytes. One of over some thirty validators is larger.
+const BLOCK_FRAME_BYTES: usize = 4_096;
+
 fn encoded(blocks: &[&CommittedBlock], batch: Option<Height>) -> Vec<Stored> {
-    blocks.iter().map(|block| Stored { height: block.block.header.height, batch, bytes: encode(*block) }).collect()
+    let stored = |block: &&CommittedBlock| {
+        // Transactions know their lengths, whereas `encode` would walk through all of them to find the capacity.
+        let transfers_bytes: usize = block.block.transactions.iter().map(|transfer| transfer.encoded_len()).sum();
+        let mut bytes = Vec::with_capacity(transfers_bytes + BLOCK_FRAME_BYTES);
+        append(*block, &mut bytes);
+        Stored { height: block.block.header.height, batch, bytes }
+    };
+    blocks.iter().map(stored).collect()
 }

@@ -4,8 +4,8 @@ use super::index::{Order, View};
 use super::summaries::Summary;
 use super::tables::{
     self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_SPARSE,
-    META_STATE, META_SUMMARIES, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, SUMMARIES, TRANSACTIONS, UTXOS,
-    VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key, place_of_key,
+    META_STATE, META_SUMMARIES, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Place, Rank, SUMMARIES, TRANSACTIONS,
+    UTXOS, VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key, place_of_key,
 };
 use super::totals::{Total, Totals};
 use super::undo::Undo;
@@ -76,7 +76,7 @@ pub struct Base {
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
     utxos: ReadOnlyTable<&'static [u8; 36], &'static [u8]>,
     pub owner_utxos: View<64, &'static [u8]>,
-    pub transactions: View<32, (u64, u32)>,
+    pub transactions: View<32, Place>,
     pub owner_transactions: View<32, &'static [u8; 32]>,
     pub memos: View<32, ()>,
     pub summaries: View<12, &'static [u8]>,

@@ -6,7 +6,7 @@ use super::index::{self, Batch, prefix};
 use super::layer::{Layer, transactions};
 use super::memos;
 use super::tables::{
-    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Rank, SUMMARIES,
+    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Place, Rank, SUMMARIES,
     TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
 };
 use crate::store::database::schema::{META, write_network};
@@ -16,11 +16,14 @@ use std::sync::Arc;
 use timecoin_protocol::block::Commit;
 use timecoin_protocol::codec::{append, encode};
 use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 
 /// Number of changed outputs in a checkpoint for each further tombstone that one owner may get.
 const ROWS_PER_TOMBSTONE: usize = 1_024;
+/// Size of an encoded coin, in bytes.
+const UTXO_BYTES_TYPICAL: usize = 32;
 
 /// The net change to one output.
 #[derive(Clone, Copy, Debug)]
@@ -161,8 +164,8 @@ fn write_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<'_>)])
 }
 
 fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
-    let mut batch = Batch::default();
-    let mut spent = Vec::new();
+    let mut batch = Batch::with_capacity(changes.len(), UTXO_BYTES_TYPICAL);
+    let mut spent = Vec::with_capacity(changes.iter().filter(|(_, net)| matches!(net, Net::Spent(_))).count());
     let mut value = Vec::new();
     for &(outpoint, net) in changes {
         let (Net::Made(utxo) | Net::Spent(utxo)) = net;
@@ -179,7 +182,7 @@ fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<
     // that spends much loses its rows at once. They lie together, which makes that cheap.
     let tombstones_max = 1 + changes.len() / ROWS_PER_TOMBSTONE;
     let mut erased = Vec::new();
-    spent.sort_unstable();
+    spent.sort_unstable_by(index::order);
     for of_owner in spent.chunk_by(|one, other| one.first_chunk::<20>() == other.first_chunk()) {
         if of_owner.len() > tombstones_max {
             erased.extend_from_slice(of_owner);
@@ -192,17 +195,19 @@ fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<
 }
 
 fn write_transactions(write: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
-    let mut batch = Batch::default();
+    let rows = layers.iter().map(|layer| layer.changes().delta().txids.len() + 1).sum();
+    let mut batch = Batch::with_capacity(rows, size_of::<u64>() + size_of::<u32>());
     for changes in layers.iter().map(|layer| layer.changes()) {
         for (position, txid) in transactions(changes.delta()) {
-            batch.push(txid.0, &<(u64, u32)>::as_bytes(&(changes.height().0, position)));
+            batch.push(txid.0, &Place::as_bytes(&(changes.height().0, position)));
         }
     }
     index::insert(write, TRANSACTIONS, batch)
 }
 
 fn write_owner_transactions(write: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
-    let mut batch = Batch::default();
+    let rows = layers.iter().flat_map(|layer| layer.owners()).map(|(_, changes)| changes.transactions.len()).sum();
+    let mut batch = Batch::with_capacity(rows, size_of::<Txid>());
     for layer in layers {
         for (owner, changes) in layer.owners() {
             for (position, txid) in &changes.transactions {

@@ -6,6 +6,7 @@ use super::summaries::Summary;
 use super::tables::{Rank, place_key};
 use super::totals::Total;
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use smallvec::SmallVec;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
@@ -15,6 +16,9 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::BlockDelta;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
+
+/// Size of the encoded summary of a payment with change, in bytes.
+const SUMMARY_BYTES_TYPICAL: usize = 72;
 
 /// The lookup tables that consensus needs, built as soon as the block is decided.
 ///
@@ -102,13 +106,13 @@ fn txid_at(delta: &BlockDelta, position: u32) -> &Txid {
     (position as usize).checked_sub(1).and_then(|at| delta.txids.get(at)).unwrap_or(&delta.coinbase)
 }
 
-/// A block's changes for one owner.
+/// A block's changes for one owner. Most owners have one output and one transaction in it, which need no allocation.
 #[derive(Debug, Default)]
 pub struct OwnerChanges {
     /// Indexes of the outputs made and not spent by this block, in order of rank.
-    pub created: Vec<u32>,
+    pub created: SmallVec<[u32; 4]>,
     /// Transactions that paid the owner or spent its outputs, by position.
-    pub transactions: Vec<(u32, Txid)>,
+    pub transactions: SmallVec<[(u32, Txid); 1]>,
     /// Outputs created minus outputs spent.
     pub(in crate::store) net: Total,
 }
@@ -128,7 +132,7 @@ pub struct Layer {
 impl Layer {
     /// Builds the layer from a block and its `changes`.
     pub fn new(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
-        let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
+        let mut owners: HashMap<Owner, OwnerChanges> = HashMap::with_capacity(changes.delta.created.len());
         for (index, (_, utxo)) in (0_u32..).zip(&changes.delta.created) {
             let owner = owners.entry(*utxo.output.lock.owner()).or_default();
             owner.created.push(index);
@@ -140,7 +144,7 @@ impl Layer {
         }
         let transfers = block.block.transactions.iter().map(|transfer| &transfer.body);
         let bodies = std::iter::once(&block.block.coinbase).chain(transfers);
-        let mut summaries = Batch::default();
+        let mut summaries = Batch::with_capacity(changes.delta.txids.len(), SUMMARY_BYTES_TYPICAL);
         let mut summary = Summary { time_ms: block.block.header.time_ms, ..Summary::default() };
         let mut row = Vec::new();
         for ((position, txid), body) in transactions(&changes.delta).zip(bodies) {

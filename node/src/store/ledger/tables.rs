@@ -3,7 +3,7 @@
 //! Ordered keys are fixed-width and big-endian, so byte order matches logical order. Values use the
 //! canonical encoding.
 
-use redb::TableDefinition;
+use redb::{TableDefinition, TypeName, Value};
 use std::cmp::Reverse;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -18,7 +18,7 @@ pub const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::n
 /// Owner ‖ rank → canonical `Utxo`. An owner's outputs form one key range.
 pub const OWNER_UTXOS: TableDefinition<'static, &[u8; 64], &[u8]> = TableDefinition::new("owner_utxos");
 /// Txid → height and position in the block.
-pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], (u64, u32)> = TableDefinition::new("transactions");
+pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], Place> = TableDefinition::new("transactions");
 /// Owner ‖ height ‖ position → txid.
 pub const OWNER_TRANSACTIONS: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
 /// Hash of owner and memo ‖ height ‖ position. A ledger of an earlier program may lack this table.
@@ -87,6 +87,34 @@ pub fn outpoint(key: &[u8; 36]) -> OutPoint {
     OutPoint { txid: Txid(joined([txid, &[], &[]])), index: u32::from_be_bytes(joined([index, &[], &[]])) }
 }
 
+/// A height and a position in its block. It is stored as redb's `(u64, u32)`, whose own encoder allocates for each row.
+#[derive(Debug)]
+pub struct Place;
+
+impl Value for Place {
+    type SelfType<'a> = (u64, u32);
+    type AsBytes<'a> = [u8; 12];
+
+    fn fixed_width() -> Option<usize> {
+        <(u64, u32)>::fixed_width()
+    }
+
+    fn from_bytes<'a>(bytes: &'a [u8]) -> (u64, u32)
+    where
+        Self: 'a,
+    {
+        <(u64, u32)>::from_bytes(bytes)
+    }
+
+    fn as_bytes<'a, 'b: 'a>((height, position): &'a Self::SelfType<'b>) -> [u8; 12] {
+        joined([&height.to_le_bytes(), &position.to_le_bytes(), &[]])
+    }
+
+    fn type_name() -> TypeName {
+        <(u64, u32)>::type_name()
+    }
+}
+
 /// The sort key of an owner's outputs: largest first, then by outpoint. Wallets find their money
 /// quickly even if the address is flooded with dust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,6 +174,7 @@ pub fn place_of_key(key: &[u8; 32]) -> (Height, u32) {
 }
 
 /// Concatenates parts of fixed sizes, which must add up to `N`.
+#[inline] // so that the lengths are constants
 fn joined<const N: usize>(parts: [&[u8]; 3]) -> [u8; N] {
     let mut out = [0; N];
     let mut rest = out.as_mut_slice();

@@ -31,7 +31,8 @@ pub use view::{Order, View};
 use crate::store::database::schema::{META, has_levels};
 use crate::store::database::{STEP_ROWS, SteppedWrite};
 use redb::{ReadableTable, ReadableTableMetadata, Table, TableDefinition, TableHandle, Value, WriteTransaction};
-use std::ops::Range;
+use std::cmp::Ordering;
+use std::ops::{Bound, Range};
 
 /// Number of levels. It is part of the file format. With 200 million rows, the highest holds about one checkpoint.
 const LEVELS: u32 = 5;
@@ -39,6 +40,8 @@ const LEVELS: u32 = 5;
 const LEVEL_RATIO: u64 = 8;
 /// Number of rows that any level may hold. It is tiny, so that even the ledgers of tests use and merge all levels.
 const LEVEL_ROWS_MIN: u64 = 16;
+/// Number of adjacent rows that dirty no more pages than one random row, and so count as one in a step.
+const ADJACENT_ROWS: usize = 16;
 
 /// An index, given as its level 0. All levels have the same types.
 pub type Index<const N: usize, V> = TableDefinition<'static, &'static [u8; N], V>;
@@ -51,6 +54,11 @@ pub struct Batch<const N: usize> {
 }
 
 impl<const N: usize> Batch<N> {
+    /// Creates an empty batch with room for `rows` whose values have about `value_bytes` each.
+    pub fn with_capacity(rows: usize, value_bytes: usize) -> Self {
+        Self { rows: Vec::with_capacity(rows), values: Vec::with_capacity(rows * value_bytes) }
+    }
+
     /// Adds a row, whose value is in redb's encoding.
     pub fn push(&mut self, key: [u8; N], value: &[u8]) {
         self.rows.push((key, self.values.len()..self.values.len() + value.len()));
@@ -74,6 +82,11 @@ pub fn prefix<const N: usize>(key: &[u8; N]) -> u64 {
     key.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }
 
+/// Compares two keys, by their [`prefix`] first.
+pub fn order<const N: usize>(one: &[u8; N], other: &[u8; N]) -> Ordering {
+    prefix(one).cmp(&prefix(other)).then_with(|| one.cmp(other))
+}
+
 /// Returns the name of the index of which a table is a level, or the table's own.
 pub fn name_of(table: &str) -> &str {
     table.split_once('.').map_or(table, |(index, _)| index)
@@ -93,9 +106,9 @@ pub fn insert<const N: usize, V: Value + 'static>(
     index: Index<N, V>,
     mut batch: Batch<N>,
 ) -> Result<(), redb::Error> {
-    batch.rows.sort_unstable_by(|(one, _), (other, _)| prefix(one).cmp(&prefix(other)).then_with(|| one.cmp(other)));
+    batch.rows.sort_unstable_by(|(one, _), (other, _)| order(one, other));
     if batch.rows.is_empty() || !has_levels(&write.open_table(META)?)? {
-        return append(write, index, &batch);
+        return put(write, index, 0, &batch);
     }
     let count = batch.rows.len() as u64;
     let bottom_rows = write.open_table(index)?.len()?;
@@ -117,13 +130,27 @@ pub fn insert<const N: usize, V: Value + 'static>(
     Ok(())
 }
 
-/// Writes rows that are in order to level 0. That suits a table whose keys only rise, and so needs no other level.
+/// Adds rows that are in order to a table whose keys only rise, and which so needs no other level. A cursor spares each
+/// row the search from the root.
 pub fn append<const N: usize, V: Value + 'static>(
     write: &mut SteppedWrite<'_>,
     index: Index<N, V>,
     batch: &Batch<N>,
 ) -> Result<(), redb::Error> {
-    put(write, index, 0, batch)
+    let Some((first, _)) = batch.rows.first() else { return Ok(()) };
+    // An earlier release does not know the table, and may have left its rows behind when it reset the ledger.
+    if write.open_table(index)?.last()?.is_some_and(|(last, _)| last.value() >= first) {
+        return put(write, index, 0, batch);
+    }
+    let runs: Vec<_> = batch.rows.chunks(ADJACENT_ROWS).collect();
+    write.in_steps(&runs, |step, runs| {
+        let mut table = step.open_table(index)?;
+        let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
+        for (key, place) in runs.iter().copied().flatten() {
+            end.insert_before(key, V::from_bytes(batch.value(place)))?;
+        }
+        Ok(end.close()?)
+    })
 }
 
 /// Removes rows from whichever level has them, without tombstones. That is cheap only for keys that lie close together.

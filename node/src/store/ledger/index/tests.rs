@@ -137,3 +137,17 @@ fn a_ledger_of_version_10_gets_no_level_d_34() {
     assert_eq!(levels_of(&database.begin_write().unwrap(), "index").unwrap(), [0]);
     assert_eq!(view(&database).rows, 4);
 }
+
+#[test]
+fn appended_rows_are_found_also_below_rows_that_a_reset_has_left_behind() {
+    let database = database(LEDGER_VERSION);
+    for numbers in [100..200_u32, 200..300, 0..150] {
+        let mut batch = Batch::default();
+        numbers.for_each(|number| batch.push(number.to_be_bytes(), &number.to_le_bytes()));
+        change(&database, |write| append(write, INDEX, &batch));
+    }
+    let transaction = database.begin_read().unwrap();
+    let table = transaction.open_table(INDEX).unwrap();
+    let values: Vec<_> = table.iter().unwrap().map(|row| row.unwrap().1.value().to_vec()).collect();
+    assert_eq!(values, Vec::from_iter((0..300_u32).map(u32::to_le_bytes)));
+}
