@@ -60,7 +60,7 @@
 //! | published state | [`view`], and `status`, which puts it into words, with its parts [`quorum`] and [`signing`] |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
 //! | readers | `query`, [`metrics`], [`rpc`], [`web`] |
-//! | programs | [`node`], [`cli`], and the benchmark `cost` |
+//! | programs | [`node`], [`cli`], the benchmark `cost`, and the simulation `forwarding` |
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 pub mod bounds;
@@ -71,6 +71,8 @@ pub mod config;
 mod cost;
 pub mod driver;
 pub mod failure;
+#[cfg(test)]
+mod forwarding;
 pub mod http_server;
 pub mod masternodes;
 pub mod metrics;

@@ -14,7 +14,7 @@ const HANDSHAKE: &str = "GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket
                          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
 const COMMITTED: &str = r#""status":"committed""#;
 
-pub(super) struct Client {
+pub(crate) struct Client {
     stream: TcpStream,
     /// The end of the received text, which has no whole notification of a committed payment.
     rest: String,

@@ -12,7 +12,7 @@ macro_rules! stages {
     ($($(#[$about:meta])* $stage:ident $function:ident,)*) => {
         /// A part of the path of a payment.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(super) enum Stage {
+        pub(crate) enum Stage {
             $($(#[$about])* $stage,)*
         }
 
@@ -63,14 +63,14 @@ stages! {
 
 /// Allocations, including those that grow a block.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Allocated {
+pub(crate) struct Allocated {
     pub count: u64,
     pub bytes: u64,
 }
 
 /// The allocations of each stage.
 #[derive(Debug)]
-pub(super) struct Meter(Session);
+pub(crate) struct Meter(Session);
 
 impl Meter {
     pub fn new() -> Self {

@@ -16,8 +16,8 @@
 
 mod callgrind;
 mod client;
-mod meter;
-mod node;
+pub(crate) mod meter;
+pub(crate) mod node;
 
 use crate::clock::VIRTUAL_TIME;
 use meter::{Meter, Stage};
@@ -42,7 +42,7 @@ const COIN_UNITS: u64 = 100_000_000;
 const FEE_UNITS: u64 = 20_000;
 
 /// Returns a network and its signed payments.
-fn load(validators: &[SecretKey], payments: usize) -> (Genesis, Vec<Transaction>) {
+pub(crate) fn load(validators: &[SecretKey], payments: usize) -> (Genesis, Vec<Transaction>) {
     let payers: Vec<SecretKey> = (0..payments).map(|number| key(2, number)).collect();
     let coins = payers.iter().map(|payer| coin(&payer.public(), COIN_UNITS));
     let bonds = validators.iter().map(|validator| bond(validator.public(), BOND_UNITS_MIN));
@@ -69,7 +69,7 @@ fn run(validators: usize, payments: usize, begin: impl FnOnce()) -> Meter {
     let (genesis, payments) = load(&keys, payments);
     VIRTUAL_TIME.set(Some(Time(0).plus_ms(genesis.time_ms)));
     let genesis = Arc::new(genesis);
-    let (parts, stages): (Vec<_>, Vec<_>) = keys.iter().map(|key| Parts::open(&genesis, key)).unzip();
+    let (parts, stages): (Vec<_>, Vec<_>) = keys.iter().map(|key| Parts::open(&genesis, Some(key))).unzip();
     parts.iter().for_each(|own| own.connect(&parts));
     let mut nodes: Vec<Node<'_>> = parts.iter().zip(stages).map(|(parts, stages)| Node::start(parts, stages)).collect();
     for (number, node) in nodes.iter_mut().enumerate() {

@@ -23,6 +23,7 @@ use crate::verify::seen::SeenVotes;
 use crate::verify::{self, DriverInput, VerifierOutputs};
 use crate::view::{Call, MasternodeEntry, View};
 use libp2p::PeerId;
+use libp2p::identity::Keypair;
 use std::cell::RefCell;
 use std::sync::{Arc, mpsc};
 use std::time::Instant;
@@ -43,38 +44,35 @@ const COMMANDS_MAX: usize = 1_024;
 const SUBSCRIBED_MAX: usize = 256;
 
 /// The parts of a node that its stages share.
-pub(super) struct Parts {
+pub(crate) struct Parts {
     intake: Arc<Intake>,
     verifier: VerifierOutputs,
     home: tempfile::TempDir,
 }
 
 /// The parts of a node that have one owner.
-pub(super) struct Owned {
+pub(crate) struct Owned {
     consensus: Consensus,
     calls: channel::Receiver<Call>,
     commands: channel::Receiver<Command>,
 }
 
 impl Parts {
-    pub fn open(genesis: &Arc<Genesis>, key: &SecretKey) -> (Self, Owned) {
+    pub fn open(genesis: &Arc<Genesis>, key: Option<&SecretKey>) -> (Self, Owned) {
         let home = tempfile::tempdir().unwrap();
-        let history = HistoryAt { path: home.path().join("history"), key: key.public() };
-        create_history(&history).unwrap();
+        let public = key.map(SecretKey::public);
+        let history = public.map(|key| HistoryAt { path: home.path().join("history"), key });
+        history.iter().for_each(|history| create_history(history).unwrap());
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
-            Store::open_with(&home.path().join("data"), genesis, Some(&history)).unwrap();
+            Store::open_with(&home.path().join("data"), genesis, history.as_ref()).unwrap();
         let (calls_sender, calls) = channel::channel(CALLS_MAX);
-        let node_key = libp2p::identity::Keypair::ed25519_from_bytes(key.public().0).unwrap();
-        let (peer, now) = (node_key.public().to_peer_id(), crate::clock::date());
-        let view = View::new(Arc::clone(genesis), Some(key.public()), peer, state.clone(), reader, now, calls_sender);
+        let node_key = public.map(|key| Keypair::ed25519_from_bytes(key.0).unwrap());
+        let peer = node_key.map_or_else(PeerId::random, |key| key.public().to_peer_id());
+        let now = crate::clock::date();
+        let view = View::new(Arc::clone(genesis), public, peer, state.clone(), reader, now, calls_sender);
         let view = Arc::new(view);
-        let config = Config {
-            genesis: Arc::clone(genesis),
-            key: Some(key.clone()),
-            tuning: Tuning::default(),
-            past,
-            seed: [1; 32],
-        };
+        let config =
+            Config { genesis: Arc::clone(genesis), key: key.cloned(), tuning: Tuning::default(), past, seed: [1; 32] };
         let consensus = Consensus::restore(Engine::new(config, state, last_commit, ledger), journal, records).unwrap();
         let (to_network, commands) = channel::channel(COMMANDS_MAX);
         let verifier = VerifierOutputs {
@@ -125,7 +123,7 @@ impl Parts {
 }
 
 /// A running node, with its client.
-pub(super) struct Node<'a> {
+pub(crate) struct Node<'a> {
     parts: &'a Parts,
     event_loop: EventLoop<'a>,
     links: Links,
@@ -134,7 +132,7 @@ pub(super) struct Node<'a> {
     executed: mpsc::Sender<Result<Executed, Unavailable>>,
     writer: Writer,
     publisher: Publisher,
-    commands: channel::Receiver<Command>,
+    pub commands: channel::Receiver<Command>,
     /// The runtime of the RPC server. It runs only within [`Self::serve`].
     runtime: Runtime,
     is_idle: Arc<Notify>,
@@ -248,11 +246,15 @@ impl<'a> Node<'a> {
         meter.measure(Stage::Checkpoint, || self.event_loop.decider.engine.ledger().checkpoint()).unwrap();
     }
 
-    fn peer(&self) -> PeerId {
-        self.parts.intake.view.peer_id
+    pub fn view(&self) -> &View {
+        &self.parts.intake.view
     }
 
-    fn receive(&self, event: Event, meter: &Meter) {
+    pub fn peer(&self) -> PeerId {
+        self.view().peer_id
+    }
+
+    pub fn receive(&self, event: Event, meter: &Meter) {
         let _runtime = self.runtime.enter();
         meter.measure(Stage::Receive, || self.parts.intake.event(event));
     }

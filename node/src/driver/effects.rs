@@ -3,10 +3,12 @@
 
 use super::outbox::{Outbox, pack};
 use super::rebroadcast::Rebroadcast;
+use super::stranded::is_unnoticed;
 use super::tags::{PeerTags, Waiting, outbound};
 use super::view_writer::ViewWriter;
 use crate::bounds::CALLS_WAITING_MAX;
 use crate::masternodes::Directory;
+use crate::mutex::lock;
 use crate::network::{Bundle, Command, GossipId};
 use crate::verify::Admission;
 use crate::verify::seen::{SeenVotes, VoteName};
@@ -16,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::engine::{Admitted, Destination, Effect, Refusal, ReplyTag, RequestId, Status, Time};
+use timecoin_protocol::engine::{Admitted, Destination, Effect, Refusal, ReplyTag, RequestId, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Request, Topic, Vote};
@@ -144,13 +146,22 @@ impl EffectHandler {
             self.rebroadcast.restart(now);
         }
         let pooled = |txid: &Txid| self.readers.pooled(txid);
-        let unnoticed = self.rebroadcast.due(now, |txid| {
-            // A prepared transaction is already known to a quorum.
-            pooled(txid).is_some_and(|(_, status)| matches!(status, Status::Pending | Status::Contested(_)))
-        });
+        let unnoticed = self.rebroadcast.due(now, |txid| pooled(txid).is_some_and(|(_, status)| is_unnoticed(&status)));
         let again: Vec<_> = unnoticed.iter().filter_map(|txid| Some(pooled(txid)?.0)).collect();
         let repeated = if again.is_empty() { Vec::new() } else { pack(&again, now.0) };
         self.send_payments(now, repeated);
+        self.resend_stranded(now);
+    }
+
+    fn resend_stranded(&mut self, now: Time) {
+        let swarm = &self.view.swarm;
+        let Some(uplink_since) = swarm.position.load().uplinks.iter().map(|(_, since)| *since).max() else { return };
+        let due = self.rebroadcast.stranded.due(now, uplink_since, &self.view.pool);
+        if !due.is_empty() {
+            // A rebroadcast of this turn may have the same payments, and gossip would drop an equal message (N-12).
+            lock(&swarm.resent).extend(pack(&due, now.0.wrapping_add(1)));
+            swarm.peer_control.wake();
+        }
     }
 
     /// Gossips the outbox's due messages, and then the `repeated` ones.

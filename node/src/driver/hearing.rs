@@ -3,7 +3,8 @@
 //! One vote is enough to learn of a payment, since the engine requests the rest (F-6). So a node misses nothing
 //! while it keeps up with the chain and has one *source* of votes without a break. Its sources are the connected
 //! nodes of validators, if they have a third of the weight, and its relays. Strangers that come and go are neither,
-//! and cannot open a gap.
+//! and cannot open a gap. Only this module decides that. The peer manager learns the verdict, and closes no connection
+//! that the node still needs as a source.
 //!
 //! A relay can only pass on what it hears. So this module also tells the node's subscribers of each break (N-46),
 //! and a gap travels down to all who have no other source.
@@ -15,11 +16,12 @@ use super::tags::PeerTags;
 use crate::bounds::SOURCE_OVERLAP_MS;
 use crate::clock::{BEHIND_MS_MAX, date};
 use crate::masternodes::Directory;
-use crate::network::Position;
+use crate::network::{Position, Sources};
 use crate::status::quorum::{Heard, is_own_quorum};
 use crate::store::LedgerStore;
 use crate::sync::PeerHeights;
 use crate::view::{GapCause, Hearing, Heartbeat};
+use libp2p::PeerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_protocol::engine::{Engine, PeerTag, Signing, Time};
@@ -98,6 +100,7 @@ impl GapDetector {
         }
         self.checked = beat;
         let is_unbroken = self.renew_sources(now, engine.chain_state(), engine.has_gap());
+        self.publish_sources(now);
         if self.is_needed_for_finality(engine) {
             (self.obstacle, self.cause, self.level_at) = (None, None, now);
             return self.set_hearing(now, engine, true);
@@ -109,6 +112,16 @@ impl GapDetector {
             self.set_hearing(now, engine, false);
         }
         self.set_hearing(now, engine, self.obstacle.is_none());
+    }
+
+    fn publish_sources(&self, now: Time) {
+        let feeds =
+            self.sources.iter().filter(|((_, source), since)| matches!(source, Source::Feed(_)) && **since <= now);
+        let relays = feeds.filter_map(|((tag, _), _)| self.peers.peer(*tag)).collect();
+        let swarm = &self.directory.view().swarm;
+        if swarm.reception.set_sources(Sources { has_weak_quorum: self.has_weak_quorum, relays }) {
+            swarm.peer_control.wake();
+        }
     }
 
     fn set_hearing(&self, now: Time, engine: &mut Engine<LedgerStore>, is_hearing: bool) {
@@ -139,7 +152,8 @@ impl GapDetector {
     fn renew_sources(&mut self, now: Time, state: &ChainState, has_gap: bool) -> bool {
         let overflowed = self.directory.view().swarm.dropped_votes.take();
         let position = self.directory.view().swarm.position.load_full();
-        let has_weak_quorum = state.validators.has_honest(self.directory.connected_weight(&state.validators));
+        let weight = self.directory.connected_weight(&state.validators, &position.frozen);
+        let has_weak_quorum = state.validators.has_honest(weight);
         let had_weak_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum);
         // The remaining validators may be cut off together with this node. Only a feed would say so.
         let has_lost_quorum = had_weak_quorum && !has_weak_quorum;
@@ -148,7 +162,8 @@ impl GapDetector {
             self.sources.values_mut().for_each(|since| *since = now);
         }
         self.sources.retain(|(tag, source), _| {
-            self.peers.peer(*tag).filter(|peer| !overflowed.contains(peer)).is_some_and(|peer| match source {
+            let is_whole = |peer: &PeerId| !overflowed.contains(peer) && !position.frozen.contains(peer);
+            self.peers.peer(*tag).filter(is_whole).is_some_and(|peer| match source {
                 Source::Validator(key) => !has_lost_quorum && self.directory.node_of(key) == Some(peer),
                 Source::Feed(number) => position.feeds.get(&peer) == Some(&Some(*number)),
                 Source::EarlierRelay => true,
@@ -184,6 +199,7 @@ impl GapDetector {
             );
         }
         sources.extend(position.feeds.iter().filter_map(|(peer, feed)| Some((*peer, Source::Feed((*feed)?)))));
+        sources.retain(|(peer, _)| !position.frozen.contains(peer));
         sources.into_iter().filter_map(|(peer, source)| Some((self.peers.known(&peer)?, source))).collect()
     }
 

@@ -74,6 +74,7 @@ pub(crate) mod publisher;
 mod rebroadcast;
 mod recovery_quota;
 mod settled;
+mod stranded;
 mod summary;
 mod threads;
 mod view_writer;

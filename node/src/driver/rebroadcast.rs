@@ -1,6 +1,7 @@
 //! Rebroadcasts local transactions until the network picks them up. The first message may have
 //! reached no peer, and a follower casts no votes that would prompt peers to fetch them.
 
+use super::stranded::Stranded;
 use crate::bounds::{REBROADCAST_FIRST_MS, REBROADCAST_MAX, REBROADCAST_MAX_MS};
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
@@ -13,6 +14,8 @@ pub struct Rebroadcast {
     /// The pause between the last broadcast and the next one, in milliseconds.
     due: BTreeMap<(Time, Txid), u64>,
     times: HashMap<Txid, Time>,
+    /// The payments of all senders that this node sends onward again.
+    pub(super) stranded: Stranded,
 }
 
 impl Rebroadcast {

@@ -171,12 +171,13 @@ impl Directory {
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         let validators = &self.view.state.load().validators;
-        validators.is_quorum(self.connected_weight(validators))
+        validators.is_quorum(self.connected_weight(validators, &[]))
     }
 
-    /// Returns the weight of this node's validator, and of those whose nodes are connected.
-    pub(crate) fn connected_weight(&self, validators: &ValidatorSet) -> Weight {
-        let is_present = |key: &PublicKey| self.view.validator == Some(*key) || self.node_of(key).is_some();
+    /// Returns the weight of this node's validator, and of those whose nodes are connected and not `excluded`.
+    pub(crate) fn connected_weight(&self, validators: &ValidatorSet, excluded: &[PeerId]) -> Weight {
+        let is_connected = |key: &PublicKey| self.node_of(key).is_some_and(|peer| !excluded.contains(&peer));
+        let is_present = |key: &PublicKey| self.view.validator == Some(*key) || is_connected(key);
         let present = validators.members().iter().filter(|member| is_present(&member.key));
         Weight(present.map(|member| member.weight.0).fold(0, u64::saturating_add))
     }

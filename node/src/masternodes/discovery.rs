@@ -2,7 +2,7 @@
 //! addresses to a file.
 
 use super::directory::Directory;
-use super::known_peers::{KnownPeer, KnownPeers};
+use super::known_peers::{KnownPeer, KnownPeers, Saved};
 use super::own_key::OwnKey;
 use super::pauses::Pauses;
 use crate::bounds::{
@@ -13,7 +13,6 @@ use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, LocalAddresses, STORED_ANNOUNCEMENT, is_circuit};
 use crate::view::{MasternodeEntry, View};
 use libp2p::{Multiaddr, PeerId};
-use rand::seq::IndexedRandom;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -62,10 +61,8 @@ pub struct ValidatorDiscovery {
     dialling: HashMap<PeerId, Pauses>,
     /// Number of each missing node's announcements of circuits.
     circuits_heard: HashMap<PeerId, u8>,
-    /// Dial backoff for a node that does not vote.
-    seeking: Pauses,
     refresh_at: Time,
-    saved: Vec<KnownPeer>,
+    saved: Saved,
     /// Whether this node's key was a validator at the last tick.
     was_member: bool,
     /// For each validator, the date of the last announcement whose addresses the peer manager has got.
@@ -109,9 +106,8 @@ impl ValidatorDiscovery {
             addresses: Vec::new(),
             dialling: HashMap::new(),
             circuits_heard: HashMap::new(),
-            seeking: DIALLING,
             refresh_at: Time(0),
-            saved: Vec::new(),
+            saved: Saved::default(),
             was_member: false,
             suggested: HashMap::new(),
         }
@@ -200,9 +196,10 @@ impl ValidatorDiscovery {
         self.view.validator.is_some_and(|key| self.view.state.load().is_validator(&key))
     }
 
-    /// Returns whether new blocks are overdue.
-    fn lacks_blocks(&self) -> bool {
-        !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS))
+    /// Returns whether new blocks are overdue, and the node has had the time to fetch some.
+    fn lacks_blocks(&self, now: Time) -> bool {
+        now >= self.view.started_at.plus_ms(FOLLOWER_PATIENCE_MS)
+            && !self.view.has_new_block(date().millis().saturating_sub(FOLLOWER_PATIENCE_MS))
     }
 
     async fn tick(&mut self) {
@@ -216,7 +213,7 @@ impl ValidatorDiscovery {
             self.announcing.restart(now); // peers have not forwarded its announcements so far (N-33)
         }
         self.was_member = is_member;
-        self.view.swarm.reception.set_tip(self.view.state.load().height.0, self.lacks_blocks());
+        self.view.swarm.reception.set_tip(self.view.state.load().height.0, self.lacks_blocks(now));
         self.follow_addresses(now);
         // Signed anew each time, since new peers check their clocks against it.
         let greeting = self.key.as_ref().filter(|_| is_member).map(|key| encode(&self.sign(key)));
@@ -312,19 +309,23 @@ impl ValidatorDiscovery {
         let (dates, nodes): (Vec<_>, Vec<_>) = news
             .filter(|entry| state.is_validator(entry.key()))
             .map(|entry| {
-                ((*entry.key(), entry.announced_ms), (entry.peer, self.believed(entry.peer, entry.addresses.clone())))
+                let node = (entry.peer, self.believed(entry.peer, entry.addresses.clone()));
+                // A validator of the next epoch has no weight yet.
+                ((*entry.key(), entry.announced_ms), (node, state.validators.weight_of(entry.key()).0.max(1)))
             })
             .unzip();
-        if !nodes.is_empty() && self.view.swarm.peer_control.suggest(nodes) {
+        if !nodes.is_empty() && self.view.swarm.peer_control.suggest(nodes, Vec::new()) {
             self.suggested.extend(dates);
         }
     }
 
-    /// Dials validators (N-35). A validator dials all missing ones; a follower dials one at a time
-    /// while it gets no new blocks.
+    /// Dials the missing validators, if this node is one of them (N-35). The peer manager chooses for a follower.
     fn dial_missing(&mut self, now: Time) {
-        if !self.is_member() {
-            return self.dial_one(now);
+        let is_member = self.is_member();
+        // In a program that has connected the parts itself, the manager cannot learn that the node may be eclipsed.
+        let is_on_its_own = !self.view.swarm.peer_control.is_open() && self.lacks_blocks(now);
+        if !is_member && (!is_on_its_own || self.directory.has_quorum()) {
+            return;
         }
         let missing = self.directory.missing();
         self.dialling.retain(|peer, _| missing.iter().any(|(other, _)| other == peer));
@@ -332,7 +333,8 @@ impl ValidatorDiscovery {
         if missing.is_empty() {
             return;
         }
-        let pause_ms_max = if self.directory.has_quorum() { DIAL_MAX_MS } else { DIAL_WITHOUT_QUORUM_MAX_MS };
+        let is_awaited = is_member && !self.directory.has_quorum();
+        let pause_ms_max = if is_awaited { DIAL_WITHOUT_QUORUM_MAX_MS } else { DIAL_MAX_MS };
         for (peer, addresses) in missing {
             let pauses = self.dialling.entry(peer).or_insert(DIALLING);
             if pauses.is_due(now, pause_ms_max) {
@@ -341,45 +343,37 @@ impl ValidatorDiscovery {
         }
     }
 
-    /// Dials one validator if no new blocks arrive, in case this node is eclipsed. Incoming votes
-    /// prove nothing, since old ones can be replayed.
-    fn dial_one(&mut self, now: Time) {
-        let has_just_started = now < self.view.started_at.plus_ms(FOLLOWER_PATIENCE_MS);
-        if has_just_started || !self.lacks_blocks() || self.directory.has_quorum() {
-            self.seeking = DIALLING;
-        } else if self.seeking.is_due(now, DIAL_MAX_MS)
-            && let Some((peer, addresses)) = self.directory.missing().choose(&mut rand::rng())
-        {
-            self.command(Command::Dial(*peer, self.believed(*peer, addresses.clone())));
-        }
-    }
-
-    /// Dials each peer in the known peers file, or lets the peer manager of a follower choose among them.
+    /// Gives the peer manager the peers of the last run to choose among. A validator dials all other validators.
     async fn dial_known(&mut self) {
         let file = self.file.clone();
-        let Ok(known) = tokio::task::spawn_blocking(move || file.read()).await else { return };
-        if self.is_member() || !self.view.swarm.peer_control.suggest(known.clone()) {
-            for (peer, addresses) in known.iter().filter(|(peer, _)| *peer != self.view.peer_id) {
+        let Ok(saved) = tokio::task::spawn_blocking(move || file.load()).await else { return };
+        let nodes = if self.is_member() { &[][..] } else { &saved.validators };
+        let nodes = nodes.iter().map(|node| (node.clone(), 1)).collect();
+        if !self.view.swarm.peer_control.suggest(nodes, saved.paths.clone()) || self.is_member() {
+            for (peer, addresses) in saved.validators.iter().filter(|(peer, _)| *peer != self.view.peer_id) {
                 self.command(Command::Dial(*peer, addresses.clone()));
             }
         }
-        self.saved = known;
+        self.saved = saved;
     }
 
-    /// Rewrites the known peers file if the validators' nodes changed. Stale entries stay until
-    /// then.
+    /// Rewrites the known peers file if it has changed. Each list stays as it is until the node knows a new one.
     async fn save(&mut self) {
         let (own, state) = (self.view.peer_id, self.view.state.load_full());
         let others = self.view.masternodes.iter().filter(|entry| entry.peer != own && state.is_validator(entry.key()));
-        let mut known: Vec<KnownPeer> =
+        let mut validators: Vec<KnownPeer> =
             others.map(|entry| (entry.peer, self.believed(entry.peer, entry.addresses.clone()))).collect();
-        known.sort_unstable_by_key(|(peer, _)| *peer);
-        if known.is_empty() || known == self.saved {
+        validators.sort_unstable_by_key(|(peer, _)| *peer);
+        let paths = Vec::clone(&self.view.swarm.proven_peers.load());
+        let newer = |new: Vec<KnownPeer>, old: &[KnownPeer]| if new.is_empty() { old.to_vec() } else { new };
+        let saved =
+            Saved { validators: newer(validators, &self.saved.validators), paths: newer(paths, &self.saved.paths) };
+        if saved == self.saved {
             return;
         }
-        let (file, peers) = (self.file.clone(), known.clone());
-        match tokio::task::spawn_blocking(move || file.write(&peers)).await {
-            Ok(Ok(())) => self.saved = known,
+        let (file, content) = (self.file.clone(), saved.clone());
+        match tokio::task::spawn_blocking(move || file.store(&content)).await {
+            Ok(Ok(())) => self.saved = saved,
             Ok(Err(error)) => tracing::warn!(%error, "the file of known peers cannot be written"),
             Err(error) => tracing::warn!(%error, "the file of known peers was not written"),
         }

@@ -1,5 +1,5 @@
-//! `peers.json`: the last known validator nodes, used to rejoin the network when no bootstrap peer
-//! answers. It is only a hint: a wrong entry costs one dial.
+//! `peers.json`: the last known nodes of validators, and other peers that have worked. A node rejoins the network
+//! through them when no bootstrap peer answers. The file is only a hint: a wrong entry costs one dial.
 
 use crate::bounds::KNOWN_NODES_MAX;
 use libp2p::{Multiaddr, PeerId};
@@ -17,6 +17,16 @@ pub type KnownPeer = (PeerId, Vec<Multiaddr>);
 struct Entry {
     peer_id: String,
     addresses: Vec<String>,
+    /// Whether it was a path to the validators, instead of the node of one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    path: bool,
+}
+
+/// The content of the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Saved {
+    pub(super) validators: Vec<KnownPeer>,
+    pub(super) paths: Vec<KnownPeer>,
 }
 
 /// The known peers file of a data directory.
@@ -32,28 +42,37 @@ impl KnownPeers {
         Self { dir: dir.to_owned() }
     }
 
-    /// Reads the file. On error, logs it and returns no peers. Blocks the thread.
+    /// Reads the nodes of validators. On error, logs it and returns no peers. Blocks the thread.
     #[must_use]
     pub fn read(&self) -> Vec<KnownPeer> {
+        self.load().validators
+    }
+
+    pub(super) fn load(&self) -> Saved {
         let path = self.dir.join(FILE);
         // Entries and addresses are parsed one by one, so that a wrong one does not hide the others.
         let entries: Vec<serde_json::Value> = match fs::read(&path).map(|bytes| serde_json::from_slice(&bytes)) {
             Ok(Ok(entries)) => entries,
             Ok(Err(error)) => {
                 tracing::warn!(path = %path.display(), %error, "the file of known peers is ignored");
-                return Vec::new();
+                return Saved::default();
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Saved::default(),
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "the file of known peers cannot be read");
-                return Vec::new();
+                return Saved::default();
             }
         };
-        let peer = |entry: serde_json::Value| {
-            let Entry { peer_id, addresses } = serde_json::from_value(entry).ok()?;
-            Some((peer_id.parse().ok()?, addresses.iter().filter_map(|text| text.parse().ok()).collect()))
-        };
-        entries.into_iter().take(KNOWN_NODES_MAX).filter_map(peer).collect()
+        let mut saved = Saved::default();
+        for Entry { peer_id, addresses, path } in entries.into_iter().flat_map(serde_json::from_value) {
+            let list = if path { &mut saved.paths } else { &mut saved.validators };
+            if let Ok(peer) = peer_id.parse()
+                && list.len() < KNOWN_NODES_MAX
+            {
+                list.push((peer, addresses.iter().filter_map(|text| text.parse().ok()).collect()));
+            }
+        }
+        saved
     }
 
     /// Replaces the file in one step: a crash leaves the old one or the new one. Blocks the thread.
@@ -61,14 +80,17 @@ impl KnownPeers {
     /// # Errors
     /// The disk failed.
     pub fn write(&self, peers: &[KnownPeer]) -> io::Result<()> {
-        let entries: Vec<Entry> = peers
-            .iter()
-            .take(KNOWN_NODES_MAX)
-            .map(|(peer, addresses)| Entry {
-                peer_id: peer.to_string(),
-                addresses: addresses.iter().map(ToString::to_string).collect(),
-            })
-            .collect();
+        self.store(&Saved { validators: peers.to_vec(), paths: Vec::new() })
+    }
+
+    pub(super) fn store(&self, saved: &Saved) -> io::Result<()> {
+        let mut entries = Vec::new();
+        for (peers, path) in [(&saved.validators, false), (&saved.paths, true)] {
+            for (peer, addresses) in peers.iter().take(KNOWN_NODES_MAX) {
+                let addresses = addresses.iter().map(ToString::to_string).collect();
+                entries.push(Entry { peer_id: peer.to_string(), addresses, path });
+            }
+        }
         let new = self.dir.join(NEW_FILE);
         let mut file = File::create(&new)?;
         file.write_all((serde_json::to_string_pretty(&entries)? + "\n").as_bytes())?;
@@ -102,6 +124,9 @@ mod tests {
             vec![(PeerId::random(), vec!["/ip4/10.0.0.1/tcp/7".parse().unwrap()]), (PeerId::random(), Vec::new())];
         file.write(&peers).unwrap();
         assert_eq!(file.read(), peers);
+        let saved = Saved { validators: peers.clone(), paths: vec![(PeerId::random(), peers[0].1.clone())] };
+        file.store(&saved).unwrap();
+        assert_eq!((file.load(), file.read()), (saved, peers));
         file.forget();
         assert!(file.read().is_empty());
     }

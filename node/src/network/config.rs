@@ -113,6 +113,10 @@ pub(crate) struct SwarmHandles {
     pub(crate) peer_control: PeerControl,
     pub(crate) position: Arc<ArcSwap<super::Position>>,
     pub(crate) reception: Arc<super::peers::Reception>,
+    /// The peers that have worked, for the next start (N-18).
+    pub(crate) proven_peers: Arc<ArcSwap<Vec<super::KnownPeer>>>,
+    /// Messages of payments that wait to be sent towards the validators again (P-7).
+    pub(crate) resent: Arc<std::sync::Mutex<Vec<Vec<u8>>>>,
     pub(crate) greetings: super::gossip::Greetings,
 }
 

@@ -74,7 +74,7 @@ mod transport;
 
 #[doc(no_inline)]
 pub use Permit as Room;
-pub(crate) use address_book::{LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
+pub(crate) use address_book::{KnownPeer, LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use config::{Extras, SwarmHandles};
@@ -86,7 +86,7 @@ pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub(crate) use gossip::{GossipBytes, STORED_ANNOUNCEMENT};
 pub use names::network_name;
 pub use peers::PeerRules;
-pub(crate) use peers::{Bucket, Listing, PeerControl, PeerError, Position, full_text};
+pub(crate) use peers::{Bucket, Listing, PeerControl, PeerError, Position, Sources, full_text};
 pub use permit::{Load, Permit};
 pub(crate) use port::{Control, Port};
 pub(crate) use requests::Transfers;

@@ -3,7 +3,6 @@
 use super::*;
 use crate::store::Store;
 use crate::view::{MasternodeEntry, View};
-use libp2p::PeerId;
 use std::time::{Duration, Instant};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_testkit::{bond, devnet, key};
@@ -183,4 +182,14 @@ fn relayed_validators_count_as_online_until_the_first_block_of_an_epoch_is_late_
     assert!(!is_heard(60, INTERVAL_MS, 2 * INTERVAL_MS + 10_001));
     assert!(is_heard(61, 0, 2 * INTERVAL_MS), "the first block has overtaken its votes");
     assert!(!is_heard(62, 0, INTERVAL_MS + 10_001));
+}
+
+/// Regression test: the follower stayed current until their connections were closed, ten seconds later.
+#[test]
+fn frozen_validators_are_no_source_p_10() {
+    let mut follower = Follower::new();
+    let position = Position { frozen: follower.validators[1..].to_vec(), ..Position::default() };
+    follower.detector.directory.view().swarm.position.store(Arc::new(position));
+    assert!(!follower.is_unbroken());
+    assert!(!follower.detector.has_weak_quorum);
 }

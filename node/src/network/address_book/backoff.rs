@@ -1,4 +1,4 @@
-//! The wait before a peer is dialled again (`SPEC.md` N-18).
+//! The waits before a peer is dialled again, or a node tries further ones (`SPEC.md` N-18).
 //!
 //! A peer that does not answer may be restarting, and a dial costs it nothing, so those waits are short. A full peer
 //! pays for each visit, and may have thousands waiting. So a node that can do without it stays away for long.
@@ -20,6 +20,48 @@ fn doubled((first_ms, max_ms): (u64, u64), times: u32, chance: f64) -> Duration 
 /// Returns the wait after `failures` dials without an answer.
 pub(super) fn pause(failures: u32, chance: f64) -> Duration {
     doubled((REDIAL_FIRST_MS, REDIAL_MAX_MS), failures, chance)
+}
+
+/// The waits between the rounds of some step. They begin anew after a rest as long as the longest.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::network) struct Backoff {
+    waits_ms: (u64, u64),
+    rounds: u32,
+    /// Start of the last wait.
+    since: Option<Instant>,
+    wait: Duration,
+}
+
+impl Backoff {
+    pub(in crate::network) const fn new(first_ms: u64, max_ms: u64) -> Self {
+        Self { waits_ms: (first_ms, max_ms), rounds: 0, since: None, wait: Duration::ZERO }
+    }
+
+    pub(in crate::network) fn has_lasted(&self, time: Duration, now: Instant) -> bool {
+        self.since.is_none_or(|since| now >= since + time)
+    }
+
+    pub(in crate::network) fn is_over(&self, now: Instant) -> bool {
+        self.has_lasted(self.wait, now)
+    }
+
+    /// Begins the next wait. An event during a wait belongs to the same round.
+    pub(in crate::network) fn begin(&mut self, now: Instant, chance: f64) {
+        if self.has_lasted(self.wait + Duration::from_millis(self.waits_ms.1), now) {
+            self.rounds = 0;
+        }
+        if self.is_over(now) {
+            self.since = Some(now);
+            self.wait = doubled(self.waits_ms, self.rounds, chance);
+            self.rounds = self.rounds.saturating_add(1);
+        }
+    }
+
+    /// Returns to the first wait, also for the one that lasts.
+    pub(in crate::network) fn reset(&mut self) {
+        self.rounds = 0;
+        self.wait = self.wait.min(Duration::from_millis(self.waits_ms.0));
+    }
 }
 
 /// The outcome of the last attempt to connect with a peer.

@@ -1,12 +1,38 @@
 //! The known peers without a scheduled dial, among which a node chooses when it lacks paths (`SPEC.md` N-18).
 
-use super::{AddressBook, Known, Target, is_circuit, subnet};
+use super::kinds::split_circuit;
+use super::{AddressBook, Known, KnownPeer, Target, is_circuit, subnet};
 use libp2p::{Multiaddr, PeerId};
 use std::net::IpAddr;
 use std::time::Instant;
 
 /// Number of known peers from which hearsay only replaces peers that have failed. So it never displaces a tried one.
 const HEARSAY_MAX: usize = 1_024;
+/// Number of peers that have worked which a node remembers across a restart.
+const PROVEN_MAX: usize = 32;
+
+/// A known peer that has an address.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::network) struct Candidate {
+    pub(in crate::network) peer: PeerId,
+    /// The subnet of its first address.
+    pub(in crate::network) subnet: Option<IpAddr>,
+    /// Number of failed dials and short connections in a row.
+    pub(in crate::network) setbacks: u32,
+    /// End of the last attempt to connect with it.
+    pub(in crate::network) tried_at: Option<Instant>,
+    pub(in crate::network) has_worked: bool,
+    /// Whether it is a bootstrap peer, or the relay of a validator.
+    pub(in crate::network) is_entrance: bool,
+    /// The weight of the validator that has announced it, or zero.
+    pub(in crate::network) weight: u64,
+}
+
+impl Known {
+    const fn setbacks(&self) -> u32 {
+        self.failures.saturating_add(self.short_stays)
+    }
+}
 
 impl AddressBook {
     fn get(&self, peer: &PeerId) -> Option<&Known> {
@@ -24,12 +50,36 @@ impl AddressBook {
         self.peers().filter(|(_, known)| known.is_bootstrap()).map(|(peer, _)| peer)
     }
 
-    /// Returns the peers that have an address, each with the subnet of the first.
-    pub(in crate::network) fn candidates(&self) -> impl Iterator<Item = (PeerId, Option<IpAddr>)> {
+    pub(in crate::network) fn candidates(&self) -> impl Iterator<Item = Candidate> {
         self.peers().filter_map(|(peer, known)| {
             let first = known.given.first().map(|given| &given.address).or(known.learned.first())?;
-            Some((peer, subnet(first)))
+            Some(Candidate {
+                peer,
+                subnet: subnet(first),
+                setbacks: known.setbacks(),
+                tried_at: known.setback.map(|setback| setback.at),
+                has_worked: known.worked_at.is_some(),
+                is_entrance: known.is_bootstrap() || known.is_relay,
+                weight: known.weight,
+            })
         })
+    }
+
+    /// Notes that a peer is a path to the validators.
+    pub(in crate::network) fn note_working(&mut self, peer: &PeerId, now: Instant) {
+        if let Some(known) = self.known.get_mut(&Target::Peer(*peer)) {
+            known.worked_at = Some(now);
+        }
+    }
+
+    /// Returns the peers that have worked most recently, ordered by id. They resemble Bitcoin Core's table of tried peers.
+    pub(in crate::network) fn proven(&self) -> Vec<KnownPeer> {
+        let mut worked: Vec<_> = self.peers().filter_map(|(peer, known)| Some((known.worked_at?, peer))).collect();
+        worked.sort_unstable();
+        let mut proven: Vec<_> =
+            worked.iter().rev().take(PROVEN_MAX).map(|(_, peer)| (*peer, self.addresses(*peer))).collect();
+        proven.sort_unstable();
+        proven
     }
 
     /// Returns whether a peer is known, has no scheduled dial, and its wait is over.
@@ -51,12 +101,7 @@ impl AddressBook {
 
     /// Returns the number of failed dials and short connections in a row.
     pub(in crate::network) fn setbacks(&self, peer: &PeerId) -> u32 {
-        self.get(peer).map_or(0, |known| known.failures.saturating_add(known.short_stays))
-    }
-
-    /// Returns the end of the last attempt to connect with a peer.
-    pub(in crate::network) fn tried_at(&self, peer: &PeerId) -> Option<Instant> {
-        Some(self.get(peer)?.setback?.at)
+        self.get(peer).map_or(0, Known::setbacks)
     }
 
     /// Notes the addresses that another node names for a peer, and returns whether they are news. They replace only
@@ -72,20 +117,47 @@ impl AddressBook {
             return false;
         }
         if self.known.len() >= HEARSAY_MAX && self.get(&peer).is_none() {
-            if !self.peers().any(|(_, known)| known.failures > 0 && !known.is_bootstrap()) {
+            if !self.peers().any(|(_, known)| known.failures > 0 && !known.is_vouched_for()) {
                 return false;
             }
             self.forget_worst();
         }
-        self.announced(peer, addresses);
+        self.runs_at(peer, addresses);
         true
     }
 
+    /// Notes the announced addresses of a validator's node. Its circuits are for validators only (N-39). But their relays
+    /// are one hop from a validator, and may be its only door, so they become candidates if hearsay is welcome.
+    pub(in crate::network) fn announced(
+        &mut self,
+        peer: PeerId,
+        addresses: Vec<Multiaddr>,
+        weight: u64,
+        takes_hearsay: bool,
+    ) {
+        let (circuits, direct): (Vec<_>, Vec<_>) = addresses.into_iter().partition(is_circuit);
+        if !direct.is_empty() {
+            self.runs_at(peer, direct).weight = weight;
+        }
+        if !takes_hearsay {
+            return;
+        }
+        for (address, relay) in circuits.iter().filter_map(split_circuit) {
+            self.heard_of(relay, vec![address]);
+            if let Some(known) = self.known.get_mut(&Target::Peer(relay)) {
+                known.is_relay = true;
+                known.weight = known.weight.max(weight);
+            }
+        }
+    }
+
     /// Notes that a peer runs at these addresses, which ends the long wait after a failed dial.
-    pub(in crate::network) fn announced(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
-        if let Some(setback) = self.learn(peer, addresses).setback.as_mut().filter(|setback| !setback.is_refusal) {
+    fn runs_at(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) -> &mut Known {
+        let known = self.learn(peer, addresses);
+        if let Some(setback) = known.setback.as_mut().filter(|setback| !setback.is_refusal) {
             setback.late = setback.soon;
         }
+        known
     }
 
     /// Cancels the scheduled dial of a peer, which stays a candidate.
@@ -95,9 +167,10 @@ impl AddressBook {
         }
     }
 
-    /// Forgets a peer, unless that would also end the wait after its refusal.
-    pub(in crate::network) fn forget_unless_refusing(&mut self, peer: &PeerId) {
-        if !self.get(peer).and_then(|known| known.setback).is_some_and(|setback| setback.is_refusal) {
+    /// Forgets an inbound peer, unless it is vouched for, or that would also end the wait after its refusal.
+    pub(in crate::network) fn forget_visitor(&mut self, peer: &PeerId) {
+        let is_kept = |known: &Known| known.is_vouched_for() || known.setback.is_some_and(|setback| setback.is_refusal);
+        if !self.get(peer).is_some_and(is_kept) {
             self.forget(peer);
         }
     }

@@ -9,6 +9,7 @@ mod candidates;
 mod kinds;
 mod own;
 
+pub(super) use backoff::Backoff;
 pub(crate) use kinds::{is_circuit, is_loopback, split_peer, why_undialable};
 pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
 pub(crate) use own::{LocalAddresses, Reach};
@@ -23,6 +24,9 @@ use std::time::Instant;
 
 /// Maximum number of addresses that the operator can add to a running node. Further ones are refused.
 pub(super) const ADDED_ADDRESSES_MAX: usize = 64;
+
+/// A peer and its addresses.
+pub(crate) type KnownPeer = (PeerId, Vec<Multiaddr>);
 
 /// The target of a dial.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -66,6 +70,11 @@ struct Known {
     setback: Option<Setback>,
     /// Whether the node has asked for this very peer.
     is_wanted: bool,
+    /// The weight of the validator that has announced it, as its own node or as its relay. Zero for any other peer.
+    weight: u64,
+    is_relay: bool,
+    /// The last time at which it was a path to the validators.
+    worked_at: Option<Instant>,
     /// Number of connections in a row on which the peer sent no subscriptions.
     mute_connections: u32,
     /// Address of a connection that stalled early. Its transport is avoided until a dial fails.
@@ -79,6 +88,11 @@ struct Known {
 impl Known {
     fn is_bootstrap(&self) -> bool {
         !self.given.is_empty()
+    }
+
+    /// Returns whether more than hearsay speaks for it.
+    fn is_vouched_for(&self) -> bool {
+        self.is_bootstrap() || self.weight > 0 || self.worked_at.is_some()
     }
 
     fn addresses(&self) -> Vec<Multiaddr> {
@@ -291,9 +305,8 @@ impl AddressBook {
         self.schedule_names(released, 0, Some(setback.soon));
     }
 
-    /// Records a failed dial. Forgets peers that never answer, unless this node `is_alone`: its own
-    /// line may be down.
-    pub(super) fn failed(&mut self, target: &Target, is_alone: bool, now: Instant, chance: f64) {
+    /// Records a failed dial. Gives up peers that never answer, unless this node `is_cut_off`: its own line may be down.
+    pub(super) fn failed(&mut self, target: &Target, is_cut_off: bool, now: Instant, chance: f64) {
         let Some(known) = self.known.get_mut(target) else { return };
         known.failures = known.failures.saturating_add(1);
         known.mute_connections = 0;
@@ -307,8 +320,11 @@ impl AddressBook {
         let is_peer = matches!(target, Target::Peer(_));
         let released: Vec<Given> = known.given.extract_if(.., |given| is_peer && given.is_anonymous).collect();
         let has_no_address = !released.is_empty() && known.learned.is_empty();
-        if !known.is_bootstrap() && (has_no_address || !is_alone && failures >= REDIALS_MAX) {
+        let is_given_up = !known.is_bootstrap() && !is_cut_off && failures >= REDIALS_MAX;
+        if (has_no_address && !known.is_bootstrap()) || (is_given_up && known.weight == 0) {
             self.known.remove(target);
+        } else if is_given_up {
+            known.is_wanted = false; // it stays a candidate, since a validator announces itself only through peers
         }
         self.schedule_names(released, failures, next_dial);
     }
@@ -403,8 +419,11 @@ impl AddressBook {
     }
 
     fn forget_worst(&mut self) {
-        let worst =
-            self.known.iter().filter(|(_, known)| !known.is_bootstrap()).max_by_key(|(_, known)| known.failures);
+        let worst = self
+            .known
+            .iter()
+            .filter(|(_, known)| !known.is_bootstrap())
+            .max_by_key(|(_, known)| (!known.is_vouched_for(), known.failures));
         if let Some(target) = worst.map(|(target, _)| target.clone()) {
             self.known.remove(&target);
         }

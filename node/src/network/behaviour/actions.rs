@@ -37,7 +37,7 @@ impl Behaviour {
             Action::Subscribe(peer, false) => _ = protocols.votes.unsubscribe(&relay_topic(&peer)),
             Action::Tell(peer, state) => {
                 if !send(peer, Note::State(state)) {
-                    manager.tell_again(&peer);
+                    manager.peers.entry(peer).and_modify(|peer| peer.told = None);
                 }
             }
             // Gossip repeats an announcement that is lost here.

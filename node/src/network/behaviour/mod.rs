@@ -209,6 +209,7 @@ impl Behaviour {
         }
         while let Poll::Ready(Some(order)) = self.orders.poll_recv(cx) {
             order(&mut self.manager, Instant::now());
+            self.gossip.resend(&mut self.protocols.gossip);
             self.manager.review_soon(Instant::now());
             self.act();
         }
@@ -274,7 +275,11 @@ impl Behaviour {
                 peer,
                 message: Message::Request { request, channel, .. },
                 ..
-            }) if manager.peers.allow_request(&peer, RequestKind::Snapshot, 0, false, now) => {
+            }) if manager
+                .peers
+                .get_mut(&peer)
+                .is_some_and(|it| it.budgets.allow(RequestKind::Snapshot, 0, false, now)) =>
+            {
                 let piece = Piece::at(request, &self.description);
                 // The newcomer may have gone.
                 let _ = self.protocols.background.change().descriptions.send_response(channel, piece);
@@ -288,7 +293,7 @@ impl Behaviour {
     /// Returns whether a deadline had passed, and does what was due.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
         while let Some((peer, is_reached)) = self.dial_backs.poll(cx) {
-            self.manager.on_dialled_back(&peer, is_reached, Instant::now());
+            self.manager.on_dialled_back(peer, is_reached, Instant::now());
         }
         let deadlines = [self.gossip.relay.deadline(), self.manager.deadline()];
         let deadline = deadlines.into_iter().flatten().fold(self.tick_at, Instant::min);
@@ -304,7 +309,7 @@ impl Behaviour {
         if now >= self.tick_at {
             self.tick_at = now + TICK;
             self.manager.on_tick(now);
-            self.manager.publish(now);
+            self.manager.publish();
             self.requests.on_tick(now);
             self.maintain_circuits(now);
             self.own_addresses_changed();

@@ -14,7 +14,7 @@ pub(super) use server::Server;
 
 use super::address_book::{Reach, is_circuit, is_loopback, is_private, split_peer};
 use super::config::NetworkError;
-use super::peers::{Action, PeerManager};
+use super::peers::{Action, PeerManager, Proof};
 use libp2p::core::transport::ListenerId;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ListenOpts;
@@ -120,7 +120,7 @@ impl Circuits {
     /// Returns the listener for one more reservation, if this node is a validator that lacks one.
     pub(super) fn reserve(&mut self, manager: &PeerManager, now: Instant) -> Option<ListenOpts> {
         let rank = |peer: &PeerId| {
-            let ping = manager.peers.peer(peer).and_then(|known| known.ping).unwrap_or(Duration::MAX);
+            let ping = manager.peers.get(peer).and_then(|known| known.ping).unwrap_or(Duration::MAX);
             (!manager.is_reserved(peer), !manager.is_validator(peer), ping)
         };
         manager.is_validating().then(|| self.reservations.reserve(rank, now))?
@@ -130,7 +130,7 @@ impl Circuits {
     fn probe_guests(&mut self, manager: &PeerManager, now: Instant) {
         for (peer, guest) in self.guests.iter_mut().filter(|(peer, _)| manager.is_validator(peer)) {
             // An address from the genesis file may work while the announced ones do not.
-            let mut addresses = manager.peers.peer(peer).map(|known| known.listed.clone()).unwrap_or_default();
+            let mut addresses = manager.peers.get(peer).map(|known| known.listed.clone()).unwrap_or_default();
             addresses.retain(|address| manager.book.own.is_for_all(address));
             let is_due = now >= guest.next_probe || addresses != guest.probed;
             if is_due && self.probes.start(*peer, &addresses) {
@@ -141,8 +141,8 @@ impl Circuits {
 
     /// Tries to replace circuits by direct connections.
     fn dial_directly(&mut self, manager: &mut PeerManager, now: Instant) {
-        for peer in manager.peers.gossiping() {
-            let is_relayed = manager.peers.peer(&peer).is_some_and(|known| known.is_relayed());
+        for (&peer, known) in &manager.peers {
+            let is_relayed = known.is_relayed() && known.takes_part_in_gossip();
             if !is_relayed || self.next_direct.get(&peer).is_some_and(|at| now < *at) {
                 continue;
             }
@@ -158,8 +158,8 @@ impl Circuits {
 ///
 /// Only a dial shows that a peer can be reached, but the operator vouches for reserved peers.
 fn relay_place(manager: &PeerManager, peer: PeerId) -> Option<Multiaddr> {
-    let known = manager.peers.peer(&peer).filter(|known| !known.is_relayed())?;
-    let dialled = known.is_reachable.then(|| split_peer(known.address.clone()).0);
+    let known = manager.peers.get(&peer).filter(|known| !known.is_relayed())?;
+    let dialled = (known.proof == Proof::Dialled).then(|| split_peer(known.address.clone()).0);
     let is_proved = dialled.as_ref().is_some_and(|address| manager.book.own.is_for_all(address));
     if !is_proved && !manager.is_reserved(&peer) {
         return None;

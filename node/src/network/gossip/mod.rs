@@ -26,6 +26,7 @@ use super::config::{NetworkConfig, SwarmHandles};
 use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
 use super::peers::{Action, PeerManager};
 use super::{Counters, Event, GossipId};
+use crate::mutex::lock;
 use direct::{DirectPeers, is_direct};
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
 use libp2p::{PeerId, StreamProtocol};
@@ -50,8 +51,7 @@ pub(super) struct Gossip {
     topics: [(TopicHash, Topic); Topic::ALL.len()],
     verdicts: Verdicts,
     counters: Counters,
-    bytes: GossipBytes,
-    dropped_votes: DroppedVotes,
+    handles: SwarmHandles,
 }
 
 impl Gossip {
@@ -65,8 +65,7 @@ impl Gossip {
             topics: Topic::ALL.map(|topic| (topic_name(&config.genesis_hash, topic).hash(), topic)),
             verdicts: Verdicts::default(),
             counters,
-            bytes: handles.gossip_bytes.clone(),
-            dropped_votes: handles.dropped_votes.clone(),
+            handles: handles.clone(),
         }
     }
 
@@ -113,6 +112,18 @@ impl Gossip {
         }
     }
 
+    /// Sends the payments that the driver has found stranded to the uplinks, and spares the subscribers (P-7).
+    pub(super) fn resend(&self, main: &mut Gossipsub) {
+        let position = self.handles.position.load();
+        let is_uplink = |peer: &PeerId| position.uplinks.iter().any(|(uplink, _)| uplink == peer);
+        let Some((name, _)) = self.topics.iter().find(|(_, topic)| *topic == Topic::Transactions) else { return };
+        for message in std::mem::take(&mut *lock(&self.handles.resent)) {
+            if publish_to(main, name, message, is_uplink).is_err() {
+                self.counters.publish_failed.inc();
+            }
+        }
+    }
+
     /// Sends a note to a peer, and returns whether it was queued.
     pub(super) fn send_note(votes: &mut Gossipsub, peer: PeerId, note: &Note) -> bool {
         let topic = TopicHash::from_raw(Topic::Votes.name());
@@ -129,7 +140,7 @@ impl Gossip {
     ) {
         let has_payments = self.verdicts.has_payments(id);
         let Some(message) = self.verdicts.take(id) else { return };
-        manager.takers.charge(if verdict == Verdict::Accept { message.2 } else { 0 });
+        manager.subscribers.charge(if verdict == Verdict::Accept { message.2 } else { 0 });
         match verdict {
             Verdict::Accept if has_payments => self.forward_payments(main, manager, &message),
             Verdict::Accept if self.delivered == Some(id) => report_verdict(main, &message, Verdict::Ignore),
@@ -169,11 +180,11 @@ impl Gossip {
         };
         // Other topics are not subscribed to.
         let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
-        self.bytes.count_new(topic, message.data.len());
+        self.handles.gossip_bytes.count_new(topic, message.data.len());
         let (now, waiting) = (Instant::now(), (message_id, peer, message.data.len()));
         let mut permit = None;
         if topic == Topic::Transactions {
-            permit = manager.peers.permit_for_transactions(&peer, message.data.len());
+            permit = manager.peers.get(&peer).and_then(|it| it.budgets.permit_for_transactions(message.data.len()));
             if permit.is_none() {
                 self.counters.gossip_dropped.inc();
                 report_verdict(main, &waiting, Verdict::Ignore);
@@ -194,10 +205,10 @@ impl Gossip {
     /// Returns whether all peers of the mesh get a proposal from its proposer (N-42).
     fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
         let validators = manager.validators.load();
-        let connected = validators.iter().filter(|peer| manager.peers.contains(peer));
+        let connected = validators.iter().filter(|peer| manager.peers.contains_key(peer));
         // A node that misses a validator does not know whether that one sends directly.
         !manager.needs_relays()
-            && manager.takers.count() == 0
+            && manager.subscribers.count() == 0
             && validators.contains(from)
             && self.direct.are_all_reached(connected, main.mesh_peers(&message.topic))
             && is_direct(&message.data)
@@ -226,9 +237,9 @@ impl Gossip {
     }
 
     fn on_relay_topic(&mut self, manager: &mut PeerManager, peer: PeerId, topic: &TopicHash, is_subscribed: bool) {
-        if manager.peers.contains(&peer) {
+        if manager.peers.contains_key(&peer) {
             if *topic == self.relay.topic {
-                manager.set_taker(peer, is_subscribed, Instant::now());
+                manager.on_relay_subscription(peer, is_subscribed, Instant::now());
             }
             self.direct.note_relay(peer, is_subscribed);
         }
@@ -244,11 +255,11 @@ impl Gossip {
         Message { topic, data, .. }: Message,
     ) -> Option<Event> {
         votes.report_message_validation_result(id, &peer, MessageAcceptance::Ignore);
-        if !manager.peers.contains(&peer) {
+        if !manager.peers.contains_key(&peer) {
             return None; // no state may outlive the peer
         }
-        let bytes = if is_relay_topic(&topic) {
-            manager.on_relayed(&peer, Instant::now());
+        let are_relayed = is_relay_topic(&topic);
+        let bytes = if are_relayed {
             data
         } else if let Some(note) = Note::from_message(&data) {
             on_note(manager, peer, note);
@@ -256,9 +267,10 @@ impl Gossip {
         } else {
             self.unpack(votes, manager, peer, &topic, data)?
         };
-        let Some(permit) = manager.peers.permit_for_votes(&peer, bytes.len()) else {
+        manager.on_votes(&peer, are_relayed, Instant::now());
+        let Some(permit) = manager.peers.get(&peer)?.budgets.permit_for_votes(bytes.len()) else {
             self.counters.gossip_dropped.inc();
-            self.dropped_votes.note(peer);
+            self.handles.dropped_votes.note(peer);
             return None;
         };
         Some(Event::Votes { peer, bytes, room: permit })
@@ -281,7 +293,7 @@ impl Gossip {
             Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
             Unpacked::OverQuota => {
                 self.counters.gossip_dropped.inc();
-                self.dropped_votes.note(peer);
+                self.handles.dropped_votes.note(peer);
                 manager.penalize_over_quota(peer, now);
             }
             Unpacked::Nothing => {}
@@ -298,10 +310,15 @@ impl Gossip {
 
 /// Handles a note. Announcements are taken once per connection, since no verdict holds their sender to account.
 fn on_note(manager: &mut PeerManager, peer: PeerId, note: Note) {
+    let Some(known) = manager.peers.get_mut(&peer) else { return };
     let (id, announcements) = match note {
         Note::State(state) => return manager.on_link_state(peer, state, Instant::now()),
-        Note::OwnAnnouncement(own) if manager.takes_greeting(&peer) => (notes::OWN_ANNOUNCEMENT, vec![own]),
-        Note::StoredAnnouncements(stored) if manager.takes_announcements(&peer) => (STORED_ANNOUNCEMENT, stored),
+        Note::OwnAnnouncement(own) if !std::mem::replace(&mut known.has_greeted, true) => {
+            (notes::OWN_ANNOUNCEMENT, vec![own])
+        }
+        Note::StoredAnnouncements(stored) if std::mem::take(&mut known.owes_announcements) => {
+            (STORED_ANNOUNCEMENT, stored)
+        }
         Note::OwnAnnouncement(_) | Note::StoredAnnouncements(_) => return,
     };
     let report = |bytes| Action::Report(Event::Gossip { id, peer, topic: Topic::Masternodes, bytes });

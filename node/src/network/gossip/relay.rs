@@ -64,8 +64,8 @@ struct Feed {
 
 impl Feed {
     fn serves(&self, manager: &PeerManager, peer: &PeerId) -> bool {
-        let is_lean = || manager.peers.peer(peer).and_then(|peer| peer.state).is_some_and(|state| state.is_lean);
-        manager.takers.is_served(peer) && is_lean() == self.is_lean
+        let is_lean = || manager.peers.get(peer).and_then(|peer| peer.state).is_some_and(|state| state.is_lean);
+        manager.subscribers.is_served(peer) && is_lean() == self.is_lean
     }
 
     /// Returns the time after the last message at which a vote is due, or `None` if this feed leaves it out.
@@ -120,9 +120,9 @@ impl Relay {
         votes: &[Vec<u8>],
         now: Instant,
     ) {
-        manager.takers.charge(votes.iter().map(Vec::len).sum());
+        manager.subscribers.charge(votes.iter().map(Vec::len).sum());
         for feed in &mut self.feeds {
-            let is_wanted = manager.takers.peers().any(|peer| feed.serves(manager, peer));
+            let is_wanted = manager.subscribers.peers().any(|peer| feed.serves(manager, peer));
             for message in feed.add(if is_wanted { votes } else { &[] }, now) {
                 // An error means that the last subscriber has just left.
                 let _ = publish_to(gossipsub, &self.topic, message, |peer| feed.serves(manager, peer));

@@ -3,7 +3,7 @@
 //! A message always holds the whole state, so the next one repairs a loss. All of it is the peer's claim. It decides
 //! only among peers that the limits treat alike, and a relay is also judged by what it delivers.
 
-use super::table::Peer;
+use super::peer::{Handshake, Peer, Role, Slot};
 use super::{Action, PeerManager};
 use bincode::{Decode, Encode};
 use libp2p::PeerId;
@@ -47,7 +47,7 @@ pub(super) enum Offer {
 
 impl PeerManager {
     pub(in crate::network) fn on_link_state(&mut self, id: PeerId, state: LinkState, now: Instant) {
-        let Some(peer) = self.peers.peer_mut(&id) else { return };
+        let Some(peer) = self.peers.get_mut(&id) else { return };
         let before = peer.state.replace(state);
         if before.is_none() {
             self.actions.push_back(Action::Greet(id));
@@ -56,50 +56,35 @@ impl PeerManager {
         // A path that grows longer has been lost, and the new one may lead in a circle.
         let is_longer = |before: LinkState| state.hops.unwrap_or(u8::MAX) > before.hops.unwrap_or(u8::MAX);
         if before.is_some_and(|before| before.feed != state.feed || is_longer(before)) {
-            self.relays.interrupt(&id);
+            self.upstreams.interrupt(&id);
         }
         if before != Some(state) {
             self.review_soon(now);
         }
     }
 
-    /// Notes that a peer may not have received this node's state.
-    pub(in crate::network) fn tell_again(&mut self, id: &PeerId) {
-        if let Some(peer) = self.peers.peer_mut(id) {
-            peer.told = None;
-        }
-    }
-
-    /// Returns whether a peer was asked for its announcements, and has not sent them before.
-    pub(in crate::network) fn takes_announcements(&mut self, id: &PeerId) -> bool {
-        self.peers.peer_mut(id).is_some_and(|peer| std::mem::take(&mut peer.owes_announcements))
-    }
-
-    /// Returns whether a peer has not sent its own announcement before.
-    pub(in crate::network) fn takes_greeting(&mut self, id: &PeerId) -> bool {
-        self.peers.peer_mut(id).is_some_and(|peer| !std::mem::replace(&mut peer.has_greeted, true))
-    }
-
     /// Sends its state to each peer for which that has changed.
     pub(super) fn tell_peers(&mut self, now: Instant) {
-        let paths: Vec<PeerId> = self.paths().take(usize::from(PATHS_MIN) + 1).collect();
-        let is_undecided = |peer: &Peer| !peer.inbound && peer.has_link_state && peer.state.is_none_or(|it| it.is_full);
+        let paths = self.peers.values().filter(|peer| peer.is_path()).count();
+        let tells = |peer: &Peer| peer.handshake == Handshake::LinkState;
+        let is_undecided = |peer: &Peer| !peer.inbound && tells(peer) && peer.state.is_none_or(|it| it.is_full);
         let undecided: Vec<_> =
             self.peers.iter().filter(|(_, peer)| is_undecided(peer)).map(|(id, peer)| (peer.connected, *id)).collect();
-        let is_lean = self.is_lean();
-        let is_off_mesh = self.is_off_mesh();
+        let is_lean = !self.is_validating() && !self.subscribers.peers().any(|peer| self.is_validator(peer));
+        // Rejoining the mesh takes 20 s, so a node stays in it if it needs relays only for a while.
+        let is_off_mesh = self.is_distant() && self.upstreams.peers().any(|id| self.upstreams.feed_of(&id).is_some());
         let breaks = self.extras.handles.reception.breaks();
         let mut due = Vec::new();
-        for (id, peer) in self.peers.iter().filter(|(_, peer)| peer.has_link_state && peer.takes_part_in_gossip()) {
+        for (id, peer) in self.peers.iter().filter(|(_, peer)| tells(peer) && peer.takes_part_in_gossip()) {
             // Earlier visits count as paths. Otherwise all full nodes that a newcomer visits would evict for it.
             let earlier = undecided.iter().filter(|other| **other < (peer.connected, *id)).count();
-            let others = paths.iter().filter(|other| *other != id).count() + earlier;
+            let others = paths - usize::from(peer.is_path()) + earlier;
             let state = LinkState {
-                hops: self.hops_without(Some(id)),
+                hops: self.upstreams.hops(&self.peers, Some(id)),
                 other_paths: u8::try_from(others).unwrap_or(u8::MAX).min(PATHS_MIN),
-                is_full: peer.is_visitor(),
-                offer: breaks.map_or(Offer::Nothing, |_| self.takers.offer(id, self.is_important(id))),
-                feed: breaks.filter(|_| self.takers.is_served(id)),
+                is_full: peer.inbound && peer.slot != Slot::Held,
+                offer: breaks.map_or(Offer::Nothing, |_| self.subscribers.offer(id, peer.role != Role::Stranger)),
+                feed: breaks.filter(|_| self.subscribers.is_served(id)),
                 is_lean,
                 is_off_mesh: is_off_mesh && !self.is_reserved(id),
                 wants_announcements: peer.owes_announcements,
@@ -109,7 +94,7 @@ impl PeerManager {
             }
         }
         for (id, state) in due {
-            self.peers.peer_mut(&id).into_iter().for_each(|peer| peer.told = Some((state, now)));
+            self.peers.entry(id).and_modify(|peer| peer.told = Some((state, now)));
             self.actions.push_back(Action::Tell(id, state));
         }
     }

@@ -6,7 +6,7 @@
 use super::penalties::{Ban, OPERATOR_BANS_MAX};
 use super::{Action, PeerManager};
 use crate::bounds::ADDRESS_BYTES_MAX;
-use crate::network::address_book::{ADDED_ADDRESSES_MAX, split_peer, why_undialable};
+use crate::network::address_book::{ADDED_ADDRESSES_MAX, KnownPeer, split_peer, why_undialable};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::sync::{Arc, OnceLock};
@@ -117,17 +117,16 @@ impl PeerControl {
         self.0.get().is_some()
     }
 
-    /// Names validators' nodes that a follower may dial, and causes a review. Returns `false` if the swarm is busy.
-    pub(crate) fn suggest(&self, nodes: Vec<(PeerId, Vec<Multiaddr>)>) -> bool {
-        let order: Order = Box::new(|manager, _| {
-            nodes.into_iter().for_each(|(peer, addresses)| manager.on_announced(peer, addresses))
-        });
+    /// Names validators' nodes that a follower may dial, each with its weight, and peers that worked in an earlier run.
+    /// Returns `false` if the swarm is busy.
+    pub(crate) fn suggest(&self, nodes: Vec<(KnownPeer, u64)>, proven: Vec<KnownPeer>) -> bool {
+        let order: Order = Box::new(|manager, now| manager.on_suggested(nodes, proven, now));
         self.0.get().is_some_and(|orders| orders.try_send(order).is_ok())
     }
 
     /// Has the peer manager look at the shared state now, instead of at its next tick.
     pub(crate) fn wake(&self) {
-        self.suggest(Vec::new());
+        self.suggest(Vec::new(), Vec::new());
     }
 
     /// Runs `work` in the swarm task, and returns its result.
@@ -172,7 +171,7 @@ impl PeerManager {
         }
         Ok(PeerState {
             peer,
-            is_connected: self.peers.contains(&peer),
+            is_connected: self.peers.contains_key(&peer),
             is_banned: self.penalties.is_banned(&peer),
             is_added: self.book.added().any(|(added, _)| added == peer),
             is_configured: self.book.is_configured(&peer),

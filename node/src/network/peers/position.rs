@@ -1,8 +1,11 @@
 //! The facts that the peer manager and the rest of the node tell each other about the way of the votes.
 
+use arc_swap::ArcSwapOption;
 use libp2p::PeerId;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Instant;
 
 /// This node's position among its peers, as of the manager's last review.
 #[derive(Debug, Default)]
@@ -20,6 +23,22 @@ pub(crate) struct Position {
     pub(crate) feeds: HashMap<PeerId, Option<u64>>,
     /// The last feed that is known to have worked until its end, as when a validator restarts.
     pub(crate) retired_feed: Option<u64>,
+    /// The hops of each peer that would deliver votes.
+    pub(crate) hops: HashMap<PeerId, u8>,
+    pub(crate) upstreams: Vec<PeerId>,
+    /// The peers that are connected, but send neither votes nor answers to pings.
+    pub(crate) frozen: Vec<PeerId>,
+    /// The two nearest peers on the way to the validators, each with the time since which it is one of them (P-7).
+    pub(crate) uplinks: Vec<(PeerId, Instant)>,
+}
+
+/// The driver's verdict on the sources of votes (P-10).
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Sources {
+    /// Whether the connected validators, and this node's own, have over a third of the weight.
+    pub(crate) has_weak_quorum: bool,
+    /// The relays of which each would be enough by itself.
+    pub(crate) relays: Vec<PeerId>,
 }
 
 /// The node's own account of what reaches it.
@@ -29,6 +48,8 @@ pub(crate) struct Reception {
     changes: AtomicU32,
     height: AtomicU64,
     lacks_blocks: AtomicBool,
+    /// `None` in a program that has connected the parts itself.
+    sources: ArcSwapOption<Sources>,
 }
 
 impl Reception {
@@ -43,6 +64,16 @@ impl Reception {
     pub(super) fn breaks(&self) -> Option<u32> {
         let changes = self.changes.load(Ordering::Relaxed);
         changes.is_multiple_of(2).then_some(changes / 2)
+    }
+
+    /// Sets the sources, and returns whether that is a change. Only the driver calls it.
+    pub(crate) fn set_sources(&self, sources: Sources) -> bool {
+        let sources = Some(Arc::new(sources));
+        self.sources.swap(sources.clone()) != sources
+    }
+
+    pub(super) fn sources(&self) -> Option<Arc<Sources>> {
+        self.sources.load_full()
     }
 
     /// Sets the height of the last block, and whether the next is overdue.

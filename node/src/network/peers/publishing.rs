@@ -1,6 +1,7 @@
 //! Shows the state of the peer manager to the rest of the node.
 
-use super::{Action, PeerManager, Position};
+use super::peer::{Handshake, Role};
+use super::{Action, PeerManager, Position, slots};
 use libp2p::PeerId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,42 +9,57 @@ use std::time::Instant;
 
 impl PeerManager {
     /// Refreshes what gossipsub and readers know of the peers. Call it after each tick.
-    pub(in crate::network) fn publish(&mut self, now: Instant) {
-        let (peers, penalties) = (&self.peers, &self.penalties);
-        self.actions.extend(peers.ids().map(|peer| Action::Score(peer, penalties.of(&peer, now))));
-        self.publish_peers(now);
+    pub(in crate::network) fn publish(&mut self) {
+        self.actions.extend(self.peers.iter().map(|(id, peer)| Action::Score(*id, peer.penalty)));
+        self.publish_peers();
         self.publish_bootstrap();
-        self.extras.is_id_in_use.store(self.is_id_in_use(), Ordering::Relaxed);
+        self.extras.handles.proven_peers.store(Arc::new(self.book.proven()));
+        // Peers send their subscriptions on the first connection with an id only, so a second node with the same key
+        // never receives them. Inbound peers do not count: strangers choose them.
+        let working = self.peers.values().filter(|peer| !peer.inbound && peer.takes_part_in_gossip()).count();
+        self.extras.is_id_in_use.store(self.book.always_mute() > working, Ordering::Relaxed);
     }
 
     /// Shows the connected peers to readers. The first few and the last do not wait for a tick, since they
     /// decide whether the node is current.
-    pub(super) fn publish_peers(&self, now: Instant) {
-        let penalty = |peer: &PeerId| self.penalties.of(peer, now);
-        self.snapshot.store(Arc::new(self.peers.snapshot(self.extras.keeps_other_peers, penalty)));
+    pub(super) fn publish_peers(&self) {
+        let shown = self.peers.iter().filter(|(_, peer)| peer.is_member() || !self.extras.keeps_other_peers);
+        let mut infos: Vec<_> = shown.map(|(id, peer)| peer.info(id)).collect();
+        infos.sort_by(|one, two| one.peer_id.cmp(&two.peer_id));
+        self.config.peers.store(Arc::new(infos));
     }
 
-    pub(super) fn publish_position(&self) {
-        let telling = self.peers.iter().filter(|(_, peer)| peer.has_link_state);
+    pub(super) fn publish_position(&self, now: Instant) {
+        let telling = self.peers.iter().filter(|(_, peer)| peer.handshake == Handshake::LinkState);
         // An earlier release does not say whether it serves this node.
         let may_serve = |id: PeerId| {
-            self.relays.feed_of(&id).is_some() || self.peers.peer(&id).is_some_and(|peer| !peer.has_link_state)
+            self.peers.get(&id).is_some_and(|peer| peer.state.is_none_or(|it| it.feed.is_some() && it.hops.is_some()))
         };
+        let upward = self.peers.iter().filter(|(id, peer)| peer.role == Role::Validator || self.upstreams.contains(id));
+        let mut uplinks: Vec<_> =
+            upward.filter_map(|(id, peer)| Some((!self.upstreams.contains(id), peer.hops?, peer.lot, *id))).collect();
+        uplinks.sort_unstable();
+        let before = self.extras.handles.position.load();
+        let since = |id| before.uplinks.iter().find(|(other, _)| *other == id).map_or(now, |(_, since)| *since);
         self.extras.handles.position.store(Arc::new(Position {
-            places: self.peers_max,
-            free_places: self.peers_max.saturating_sub(self.residents().count()),
-            turned_away: self.turned_away,
+            places: self.slots.capacity,
+            free_places: self.slots.capacity.saturating_sub(slots::holders(&self.peers).count()),
+            turned_away: self.slots.turned_away,
             is_distant: self.is_distant(),
-            is_unserved: self.needs_relays() && !self.relays.peers().any(may_serve),
-            retired_feed: self.relays.retired_feed,
-            feeds: telling.map(|(id, _)| (*id, self.relays.proven_feed_of(id))).collect(),
+            is_unserved: self.needs_relays() && !self.upstreams.peers().any(may_serve),
+            feeds: telling.map(|(id, _)| (*id, self.upstreams.feed_of(id))).collect(),
+            retired_feed: self.upstreams.retired_feed,
+            hops: self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.hops?))).collect(),
+            upstreams: self.upstreams.peers().collect(),
+            frozen: self.peers.iter().filter(|(_, peer)| peer.is_frozen(now)).map(|(id, _)| *id).collect(),
+            uplinks: uplinks.into_iter().take(2).map(|(.., id)| (id, since(id))).collect(),
         }));
     }
 
     /// Shows the bootstrap addresses and the added ones to readers.
     pub(super) fn publish_bootstrap(&self) {
-        let is_ready = |peer: &PeerId| self.peers.peer(peer).is_some_and(|peer| peer.ready);
-        self.bootstrap.store(Arc::new(self.book.bootstrap(is_ready)));
+        let is_ready = |peer: &PeerId| self.peers.get(peer).is_some_and(|peer| peer.ready);
+        self.config.bootstrap_state.store(Arc::new(self.book.bootstrap(is_ready)));
     }
 
     /// Shows this node's addresses to readers.
@@ -53,14 +69,5 @@ impl PeerManager {
             let address = format!("{learned}/p2p/{}", self.own);
             tracing::info!(address, "this node is behind NAT; others can join through it if its port is forwarded");
         }
-    }
-
-    /// Returns whether most peers that this node dials stay connected to another node with its id.
-    ///
-    /// Peers send their subscriptions on the first connection with an id only, so a second node
-    /// with the same key never receives them. Inbound peers do not count: strangers choose them.
-    fn is_id_in_use(&self) -> bool {
-        let is_dialled = |peer: &PeerId| self.peers.peer(peer).is_some_and(|peer| !peer.inbound);
-        self.book.always_mute() > self.peers.gossiping().filter(is_dialled).count()
     }
 }

@@ -1,12 +1,16 @@
-//! Request quotas (`SPEC.md` N-16), which libp2p lacks: one token bucket per peer and request kind,
-//! and one for txids.
+//! The budgets of one peer (`SPEC.md` N-13, N-16), which libp2p lacks: a token bucket for each kind of request and one
+//! for txids, and limits on the bytes that wait for verification or for the peer to read them.
 //!
 //! The quotas exceed an honest node's needs, except for a validator facing thousands of double
 //! spends. Its excess requests are refused and retried.
 
 use crate::bounds;
-use crate::network::RequestKind;
+use crate::network::{Load, Permit, RequestKind};
 use std::time::Instant;
+
+/// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Three
+/// full blocks must overlap to fill a long line, since each stream starts slowly.
+const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// A token bucket: `rate` tokens a second, at most `burst` of them saved up.
 #[derive(Clone, Copy, Debug)]
@@ -39,11 +43,27 @@ impl Bucket {
     }
 }
 
-/// The request quotas of one peer.
-#[derive(Clone, Debug)]
-pub(super) struct Quotas {
+#[derive(Debug)]
+pub(in crate::network) struct Budgets {
     requests: [Bucket; RequestKind::ALL.len()],
     txids: Bucket,
+    pub(super) loads: Loads,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Loads {
+    /// Bytes of its votes awaiting verification.
+    votes: Load,
+    /// Bytes of its transactions awaiting a verdict.
+    transactions: Load,
+    /// Bytes of answers that it has not read yet.
+    pub(super) unread: Load,
+    /// Bytes of unread responses to the kinds of request that may run concurrently.
+    answers: Load,
+    /// Bytes of unread blocks and snapshot pieces.
+    downloads: Load,
+    /// Certificate requests with unread responses. Not counted for validators.
+    certificates: Load,
 }
 
 /// Returns the allowed requests per second for a kind. The burst is twice that (N-16).
@@ -72,15 +92,24 @@ pub(in crate::network) const fn is_download(kind: RequestKind) -> bool {
     matches!(kind, RequestKind::Blocks | RequestKind::Snapshot)
 }
 
-impl Quotas {
-    /// Creates full buckets.
+impl Budgets {
+    /// Creates full budgets.
     pub(super) fn new(now: Instant) -> Self {
-        let requests = RequestKind::ALL.map(|kind| Bucket::full(f64::from(per_second(kind)) * 2.0, now));
-        Self { requests, txids: Bucket::full(f64::from(bounds::STRANGER_TXIDS_PER_SECOND_MAX) * 2.0, now) }
+        Self {
+            requests: RequestKind::ALL.map(|kind| Bucket::full(f64::from(per_second(kind)) * 2.0, now)),
+            txids: Bucket::full(f64::from(bounds::STRANGER_TXIDS_PER_SECOND_MAX) * 2.0, now),
+            loads: Loads::default(),
+        }
     }
 
     /// Counts a request of this size against the quota, and returns whether it is allowed.
-    pub(super) fn allow(&mut self, kind: RequestKind, bytes: usize, is_validator: bool, now: Instant) -> bool {
+    pub(in crate::network) fn allow(
+        &mut self,
+        kind: RequestKind,
+        bytes: usize,
+        is_validator: bool,
+        now: Instant,
+    ) -> bool {
         let rate = f64::from(per_second(kind));
         let index = RequestKind::ALL.iter().position(|each| *each == kind);
         let bucket = index.and_then(|index| self.requests.get_mut(index));
@@ -97,10 +126,54 @@ impl Quotas {
     }
 
     /// Charges the size of a response to the quota, since one txid can yield many bytes.
-    pub(super) fn charge(&mut self, kind: RequestKind, bytes: usize) {
+    fn charge(&mut self, kind: RequestKind, bytes: usize) {
         if !is_download(kind) {
             self.txids.tokens -= f64::from(u32::try_from(bytes / ANSWER_BYTES_PER_TXID).unwrap_or(u32::MAX));
         }
+    }
+
+    /// Reserves queue space for votes, unless too many await verification.
+    pub(in crate::network) fn permit_for_votes(&self, bytes: usize) -> Option<Permit> {
+        self.loads.votes.try_acquire(bytes.max(bounds::VOTES_ROOM_BYTES_MIN), bounds::VOTES_PEER_BYTES_MAX)
+    }
+
+    /// Reserves queue space for transactions, unless too many await a verdict.
+    pub(in crate::network) fn permit_for_transactions(&self, bytes: usize) -> Option<Permit> {
+        let bytes = bytes.max(bounds::TRANSACTIONS_ROOM_BYTES_MIN);
+        self.loads.transactions.try_acquire(bytes, bounds::TRANSACTIONS_PEER_BYTES_MAX)
+    }
+
+    /// Admits a request for certificates, unless the answer to the last one is unread.
+    pub(in crate::network) fn permit_for_certificates(&self) -> Option<Permit> {
+        self.loads.certificates.try_acquire(1, 1)
+    }
+
+    /// Admits a request for blocks or a snapshot, unless too much of them is unread. Until the size of its answer is
+    /// known, it takes all the room.
+    pub(in crate::network) fn permit_for_download(&self) -> Option<Permit> {
+        if self.loads.downloads.amount() >= DOWNLOAD_UNREAD_BYTES_MAX {
+            return None;
+        }
+        self.loads.downloads.try_acquire(DOWNLOAD_UNREAD_BYTES_MAX, usize::MAX)
+    }
+
+    /// Reserves space for a response, unless too many bytes are unread. The response takes over its request's
+    /// reservation, and is charged to the quota.
+    pub(in crate::network) fn permits_for_answer(
+        &mut self,
+        kind: RequestKind,
+        bytes: usize,
+        only: Option<Permit>,
+        is_validator: bool,
+    ) -> Option<Vec<Permit>> {
+        let max = if is_validator { bounds::VALIDATOR_ANSWERS_BYTES_MAX } else { bounds::STRANGER_ANSWERS_BYTES_MAX };
+        let own = match only {
+            Some(_) if is_download(kind) => self.loads.downloads.try_acquire(bytes, usize::MAX)?,
+            Some(only) => only,
+            None => self.loads.answers.try_acquire(bytes, max)?,
+        };
+        self.charge(kind, bytes);
+        Some(vec![own, self.loads.unread.try_acquire(bytes, usize::MAX)?])
     }
 }
 
@@ -113,7 +186,7 @@ mod tests {
     fn a_burst_is_allowed_and_then_the_rate() {
         // The burst is twice the rate (N-16).
         let start = Instant::now();
-        let mut quotas = Quotas::new(start);
+        let mut quotas = Budgets::new(start);
         let burst = bounds::STATUS_REQUESTS_PER_SECOND_MAX * 2;
         assert!((0..burst).all(|_| quotas.allow(RequestKind::Status, 9, false, start)));
         assert!(!quotas.allow(RequestKind::Status, 9, false, start));
@@ -126,7 +199,7 @@ mod tests {
     fn each_kind_of_request_has_a_quota_of_its_own() {
         // Each kind of request has its own quota (N-16).
         let now = Instant::now();
-        let mut quotas = Quotas::new(now);
+        let mut quotas = Budgets::new(now);
         while quotas.allow(RequestKind::Status, 9, false, now) {}
         assert!(quotas.allow(RequestKind::Query, 33, false, now));
     }
@@ -135,11 +208,10 @@ mod tests {
     #[test]
     fn the_next_request_waits_for_a_long_answer_n_16() {
         let start = Instant::now();
-        let mut quotas = Quotas::new(start);
+        let mut quotas = Budgets::new(start);
         assert!(quotas.allow(RequestKind::Status, 9, false, start));
         quotas.charge(RequestKind::Status, 4 * 1024 * 1024);
-        let allows_after =
-            |seconds| quotas.clone().allow(RequestKind::Status, 9, false, start + Duration::from_secs(seconds));
+        let allows_after = |seconds| quotas.allow(RequestKind::Status, 9, false, start + Duration::from_secs(seconds));
         assert_eq!([1, 3].map(allows_after), [false, true]);
     }
 
@@ -148,7 +220,7 @@ mod tests {
     fn txids_have_a_quota_and_nodes_of_validators_a_larger_one_n_16() {
         let start = Instant::now();
         let answered = |is_validator| {
-            let mut quotas = Quotas::new(start);
+            let mut quotas = Budgets::new(start);
             let times = (0..1_000).map(|number| start + Duration::from_millis(10 * number));
             times.filter(|now| quotas.allow(RequestKind::Query, 4_096 * 32, is_validator, *now)).count()
         };

@@ -3,11 +3,10 @@
 //! A newcomer learns of other nodes only from these tables. Most nodes are behind NAT, and would bury the few that
 //! have places. So an inbound peer enters only after a *dial-back* has reached it, as in libp2p's AutoNAT.
 
-use super::table::Peer;
-use super::{Action, PeerManager};
+use super::peer::{Peer, Proof, Slot};
+use super::{Action, Peers};
 use crate::bounds::CONNECT_TIMEOUT_MS;
 use crate::network::address_book::{is_circuit, split_peer};
-use libp2p::PeerId;
 use std::time::{Duration, Instant};
 
 /// Maximum number of dial-backs at once. Further peers wait, the visitors first.
@@ -22,46 +21,34 @@ impl Peer {
     /// Schedules a dial-back of the peer's new addresses.
     pub(super) fn addresses_changed(&mut self) {
         self.dial_back_at = self.connected + DIAL_BACK_INTERVAL_MIN * self.dial_backs.saturating_sub(1);
-        self.is_dialable &= !self.inbound;
+        if self.inbound {
+            self.proof = Proof::Missing;
+        }
     }
 }
 
-impl PeerManager {
-    pub(in crate::network) fn on_dialled_back(&mut self, id: &PeerId, is_reached: bool, now: Instant) {
-        self.dial_backs = self.dial_backs.saturating_sub(1);
-        if let Some(peer) = self.peers.peer_mut(id).filter(|_| is_reached) {
-            peer.is_dialable = true;
-            self.review_soon(now);
+/// Returns the changes to the routing table, and the dial-backs that are due. `running` counts those in progress.
+pub(super) fn renew(peers: &mut Peers, running: &mut usize, now: Instant) -> Vec<Action> {
+    let mut actions = Vec::new();
+    let mut due = Vec::new();
+    for (id, peer) in peers {
+        let is_routed = !peer.is_hidden && peer.proof != Proof::Missing && peer.slot == Slot::Held;
+        if std::mem::replace(&mut peer.is_routed, is_routed) != is_routed {
+            let dialled = Some(split_peer(peer.address.clone()).0).filter(|it| !peer.inbound && !is_circuit(it));
+            let addresses = dialled.into_iter().chain(peer.listed.iter().cloned());
+            actions.push(Action::Route(*id, if is_routed { addresses.collect() } else { Vec::new() }));
+        }
+        let is_testable = !peer.is_hidden && !peer.is_relayed() && !peer.listed.is_empty();
+        if is_testable && peer.proof == Proof::Missing && now >= peer.dial_back_at {
+            due.push((*id, peer));
         }
     }
-
-    /// Starts the dial-backs that are due, and adds and removes the entries of connected peers.
-    pub(super) fn renew_routes(&mut self, now: Instant) {
-        let mut due = Vec::new();
-        for (id, peer) in self.peers.iter_mut() {
-            // A peer that lists no address is hidden (N-41).
-            let is_public = self.searches && peer.lists_addresses && !self.extras.reserved.contains(id);
-            let is_routed = is_public && peer.is_dialable && !peer.is_visitor();
-            if std::mem::replace(&mut peer.is_routed, is_routed) != is_routed {
-                let dialled = Some(split_peer(peer.address.clone()).0).filter(|it| !peer.inbound && !is_circuit(it));
-                let addresses = dialled.into_iter().chain(peer.listed.iter().cloned()).filter(|_| is_routed);
-                self.actions.push_back(Action::Route(*id, addresses.collect()));
-            }
-            if is_public
-                && !peer.is_dialable
-                && !peer.is_relayed()
-                && !peer.listed.is_empty()
-                && now >= peer.dial_back_at
-            {
-                due.push((*id, peer));
-            }
-        }
-        due.sort_unstable_by_key(|(id, peer)| (!peer.is_visitor(), peer.dial_back_at, *id));
-        for (id, peer) in due.into_iter().take(DIAL_BACKS_MAX.saturating_sub(self.dial_backs)) {
-            self.dial_backs += 1;
-            peer.dial_backs = peer.dial_backs.saturating_add(1);
-            peer.dial_back_at = now + DIAL_BACK_INTERVAL;
-            self.actions.push_back(Action::DialBack(id, peer.listed.clone()));
-        }
+    due.sort_unstable_by_key(|(id, peer)| (peer.slot == Slot::Held, peer.dial_back_at, *id));
+    for (id, peer) in due.into_iter().take(DIAL_BACKS_MAX.saturating_sub(*running)) {
+        *running += 1;
+        peer.dial_backs = peer.dial_backs.saturating_add(1);
+        peer.dial_back_at = now + DIAL_BACK_INTERVAL;
+        actions.push(Action::DialBack(id, peer.listed.clone()));
     }
+    actions
 }

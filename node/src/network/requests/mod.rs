@@ -124,7 +124,9 @@ impl Requests {
             return;
         }
         let is_validator = manager.is_validator(&peer);
-        let Some(mut permits) = manager.peers.permits_for_answer(&peer, kind, body.len(), only, is_validator) else {
+        let budgets = manager.peers.get_mut(&peer).map(|peer| &mut peer.budgets);
+        let Some(mut permits) = budgets.and_then(|it| it.permits_for_answer(kind, body.len(), only, is_validator))
+        else {
             self.counters.requests_dropped.inc();
             return;
         };
@@ -184,7 +186,7 @@ impl Requests {
         if kind == RequestKind::Query && !is_validator {
             return None; // only validators poll (S-12)
         }
-        if !manager.peers.allow_request(&peer, kind, body.len(), is_validator, now) {
+        if !manager.peers.get_mut(&peer).is_some_and(|it| it.budgets.allow(kind, body.len(), is_validator, now)) {
             self.counters.requests_over_quota.inc();
             manager.penalize_over_quota(peer, now);
             return None;
@@ -197,7 +199,7 @@ impl Requests {
             return self.next_in_backlog(manager, peer);
         }
         if kind == RequestKind::Certificates && !is_validator {
-            asked.only = manager.peers.permit_for_certificates(&peer);
+            asked.only = manager.peers.get(&peer)?.budgets.permit_for_certificates();
             if asked.only.is_none() {
                 self.counters.requests_dropped.inc();
                 return None;
@@ -208,7 +210,7 @@ impl Requests {
 
     /// Returns a peer's oldest waiting request, if it may be served now.
     fn next_in_backlog(&mut self, manager: &PeerManager, peer: PeerId) -> Option<Event> {
-        let only = Some(manager.peers.permit_for_download(&peer)?);
+        let only = Some(manager.peers.get(&peer)?.budgets.permit_for_download()?);
         let (asked, body) = self.backlog.pop(&peer)?;
         self.serve(Asked { only, ..asked }, body, manager.is_validator(&peer))
     }

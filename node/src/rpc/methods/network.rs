@@ -2,7 +2,7 @@
 
 use super::define::{cost, methods};
 use super::pool::minimum_fees;
-use crate::network::{BootstrapInfo, PeerInfo};
+use crate::network::{BootstrapInfo, PeerInfo, Position};
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, required};
@@ -98,9 +98,14 @@ fn set_network_active(context: &Context, args: &Args) -> Result<bool, RpcError> 
 }
 
 fn peer_info(context: &Context, _: &Args) -> Result<Vec<Peer>, RpcError> {
-    Ok(context.view.peers.load().iter().cloned().map(peer).collect())
+    let position = context.view.swarm.position.load();
+    Ok(context.view.peers.load().iter().map(|info| peer(info.clone(), &position)).collect())
 }
 
-fn peer(PeerInfo { peer_id, address, inbound, agent, ping_us, connected_at, penalty }: PeerInfo) -> Peer {
-    Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, _more: () }
+fn peer(info: PeerInfo, position: &Position) -> Peer {
+    let PeerInfo { peer_id, address, inbound, agent, ping_us, connected_at, penalty } = info;
+    let id = peer_id.parse().ok();
+    let relay = id.is_some_and(|id| position.upstreams.contains(&id));
+    let hops = id.and_then(|id| position.hops.get(&id).copied());
+    Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, relay, hops, _more: () }
 }

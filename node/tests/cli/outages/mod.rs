@@ -11,6 +11,7 @@ mod hosts;
 mod key_elsewhere;
 mod margin;
 mod no_source;
+mod paths;
 mod sentries;
 mod storage;
 mod two_events;

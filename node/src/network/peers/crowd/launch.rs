@@ -1,6 +1,8 @@
 //! A launch day: a crowd arrives through three seeds, and a tenth of it is then replaced.
 
-use super::world::{Kind, PUBLIC, World};
+use super::node::{Kind, PUBLIC};
+use super::world::World;
+use crate::network::peers::slots::holders;
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 
@@ -51,7 +53,8 @@ impl Launch {
                 followers.push(Follower::default());
             }
             world.run(1);
-            for (follower, node) in followers.iter_mut().zip(&world.nodes[first..]).filter(|(_, node)| node.is_running)
+            for (follower, node) in
+                followers.iter_mut().zip(&world.nodes[first..]).filter(|(_, node)| node.is_running())
             {
                 follower.age += 1;
                 follower.served = if node.hops.is_some() { follower.served + 1 } else { 0 };
@@ -68,8 +71,8 @@ impl Launch {
         let outage = followers.iter().map(|follower| follower.outage).max().unwrap();
         let interrupted = followers.iter().filter(|follower| follower.outage > 0).count();
         let validators = || world.nodes[..self.validators].iter().map(|node| &node.manager);
-        let peers = validators().map(|manager| manager.residents().count()).sum::<usize>() / self.validators;
-        let takers = validators().map(|manager| manager.takers.count()).max().unwrap();
+        let peers = validators().map(|manager| holders(&manager.peers).count()).sum::<usize>() / self.validators;
+        let takers = validators().map(|manager| manager.subscribers.count()).max().unwrap();
         let connections = world.nodes.iter().map(|node| node.accepted).sum::<usize>() / followers.len();
         let report = format!(
             "seed {seed}: half have a lasting path after {median} s, 99 % after {most} s, all after {all} s, in at most \

@@ -1,13 +1,19 @@
 //! Tests of many peer managers together (`SPEC.md` N-18, N-19, N-36).
 
+mod chain;
+mod drawn;
+mod faults;
 mod launch;
+mod node;
 mod world;
 
+use super::slots::holders;
 use crate::bounds::PEERS_WANTED;
+use node::{AT_HOME, Kind, PUBLIC};
 use std::collections::BTreeSet;
 use std::time::Instant;
 use timecoin_protocol::engine::Offence;
-use world::{AT_HOME, Kind, PUBLIC, World};
+use world::World;
 
 const SMALL: Kind = Kind { places: 8, ..PUBLIC };
 
@@ -63,7 +69,7 @@ fn newcomers_displace_no_validator_no_outbound_peer_and_not_the_older_half_n_19(
     for _ in 0..30 {
         arrive(&mut world, 1, SMALL, &[seed]);
         assert!(world.lasting(seed).is_superset(&safe));
-        assert!(world.nodes[seed].manager.residents().count() <= SMALL.places);
+        assert!(holders(&world.nodes[seed].manager.peers).count() <= SMALL.places);
     }
     assert!(early[4..].iter().all(|node| !world.lasting(seed).contains(node)));
     assert!(have_votes(&world, &early), "the evicted have found other nodes");
@@ -102,7 +108,7 @@ fn a_public_node_reopens_a_full_network_and_only_it_is_named_to_newcomers_n_18_n
 fn a_refused_node_waits_longer_each_time_and_far_longer_if_it_has_other_paths_n_18() {
     for (validators, visits) in [(1, 15..=25), (3, 3..=4)] {
         let mut world = World::new(5, validators, PUBLIC);
-        world.nodes[0].manager.peers_max = 1;
+        world.nodes[0].manager.slots.capacity = 1;
         arrive(&mut world, 1, AT_HOME, &[0]);
         let before = world.nodes[0].accepted;
         world.add(AT_HOME, &[0]);
@@ -119,7 +125,7 @@ fn a_group_that_was_cut_off_notices_that_and_heals_n_18() {
     let group = arrive(&mut world, 30, PUBLIC, &[0]);
     world.isolate(&group);
     world.run(5);
-    assert!(group.iter().all(|node| world.nodes[*node].manager.hops_without(None).is_none()));
+    assert!(group.iter().all(|node| world.nodes[*node].claimed_hops().is_none()));
     world.run(100);
     assert!(group.iter().all(|node| world.lasting(*node).len() >= PEERS_WANTED));
     world.isolate(&[]);
@@ -136,7 +142,7 @@ fn relays_that_answer_no_pings_are_replaced_within_seconds_n_36() {
     let follower = arrive(&mut world, 1, AT_HOME, &public)[0];
     world.run(3);
     for node in public {
-        if world.nodes[follower].manager.relays.contains(&world.id(node)) {
+        if world.nodes[follower].manager.upstreams.contains(&world.id(node)) {
             world.kill(node);
         }
     }
@@ -153,7 +159,7 @@ fn relays_that_withhold_votes_are_replaced_n_36() {
     world.nodes[0].kind.is_public = false;
     let follower = arrive(&mut world, 1, AT_HOME, &liars);
     world.run(2);
-    assert!(world.nodes[follower[0]].manager.hops_without(None).is_some() && !have_votes(&world, &follower));
+    assert!(world.nodes[follower[0]].claimed_hops().is_some() && !have_votes(&world, &follower));
     world.nodes[0].kind.is_public = true;
     arrive(&mut world, 1, PUBLIC, &[0]);
     world.nodes[0].kind.is_public = false;
@@ -166,13 +172,13 @@ fn relays_that_withhold_votes_are_replaced_n_36() {
 fn a_relay_that_is_no_source_yet_gives_way_to_a_validator_at_once_n_36() {
     let mut world = World::new(11, PEERS_WANTED + 1, PUBLIC);
     let quiet = arrive(&mut world, 2, Kind { withholds: true, ..PUBLIC }, &[0]);
-    (0..world.validators).for_each(|node| world.nodes[node].kind.is_public = false);
+    (0..world.validators()).for_each(|node| world.nodes[node].kind.is_public = false);
     let follower = world.add(AT_HOME, &quiet);
     world.run(3);
-    assert!(quiet.iter().all(|node| world.nodes[follower].manager.relays.contains(&world.id(*node))));
+    assert!(quiet.iter().all(|node| world.nodes[follower].manager.upstreams.contains(&world.id(*node))));
     world.call(follower, 0);
     world.run(3);
-    assert_eq!(world.nodes[follower].hops, Some(1));
+    assert!(world.upstreams(follower).contains(&0) && have_votes(&world, &[follower]));
 }
 
 #[test]
@@ -184,7 +190,7 @@ fn a_follower_that_bonds_is_admitted_by_all_full_validators_n_19() {
     arrive(&mut world, 45, AT_HOME, &[0]);
     world.isolate(&[]);
     world.run(30);
-    assert!((0..10).all(|node| world.nodes[node].manager.residents().count() == SMALL.places));
+    assert!((0..10).all(|node| holders(&world.nodes[node].manager.peers).count() == SMALL.places));
     assert!(world.lasting(edge).len() < 5);
     world.bond();
     world.run(4);

@@ -1,59 +1,23 @@
 //! Peer managers on a simulated internet.
 //!
-//! All choices are the managers' own. This file stands in for what is around them: connections with a delay, NAT,
-//! Kademlia's buckets, announcements, and a driver that hears votes while it has a feed.
+//! All choices are the managers' own. This file stands in for the network around them: connections with a delay, NAT,
+//! faults and Kademlia's buckets. `chain` stands in for the rest of each node.
 
-use crate::bounds::{CONNECT_TIMEOUT_MS, PEERS_MAX};
-use crate::network::names::LINK_STATE;
-use crate::network::peers::{Action, LinkState, PeerManager};
-use crate::network::{Counters, Extras, NetworkConfig};
+use super::node::{Kind, Life, Node};
+use crate::bounds::CONNECT_TIMEOUT_MS;
+use crate::network::names::{LINK_STATE, votes_protocol_prefix};
+use crate::network::peers::{Action, LinkState};
 use libp2p::core::transport::PortUse;
 use libp2p::core::{ConnectedPoint, Endpoint};
-use libp2p::identity::{Keypair, PublicKey};
 use libp2p::kad::{K_VALUE, KBucketKey};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
-use libp2p::{Multiaddr, PeerId, identify};
+use libp2p::{PeerId, StreamProtocol, identify, ping};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
-use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::Topic;
-
-/// Time until the pings of a connection show that its peer has vanished, in milliseconds.
-const DEAD_LINK_MS: u64 = 15_000;
-
-/// The description of a node.
-#[derive(Clone, Copy)]
-pub(super) struct Kind {
-    pub is_public: bool,
-    pub places: usize,
-    /// Its subnet, if it shares one with others.
-    pub subnet: Option<u8>,
-    /// Whether it promises to relay, and sends nothing.
-    pub withholds: bool,
-}
-
-pub(super) const PUBLIC: Kind = Kind { is_public: true, places: PEERS_MAX, subnet: None, withholds: false };
-pub(super) const AT_HOME: Kind = Kind { is_public: false, ..PUBLIC };
-
-pub(super) struct Node {
-    pub manager: PeerManager,
-    pub kind: Kind,
-    pub is_running: bool,
-    /// Number of inbound connections so far.
-    pub accepted: usize,
-    pub routes: BTreeSet<usize>,
-    /// The hops in which votes really arrive, as of the last full second.
-    pub hops: Option<usize>,
-    key: PublicKey,
-    place: KBucketKey<PeerId>,
-    address: Multiaddr,
-    links: BTreeMap<usize, ConnectionId>,
-    timer_ms: Option<u64>,
-}
 
 enum Message {
     Identify,
@@ -67,47 +31,68 @@ enum Message {
 enum Event {
     Tick,
     Timer,
-    Dialled(ConnectionId),
-    DialledBack,
+    /// The end of a dial, and whether its peer could be reached when it began.
+    Dialled(ConnectionId, bool),
+    DialledBack(bool),
     Received(ConnectionId, Message),
+    /// The end of a connection that this side has closed.
+    Closed(ConnectionId),
 }
 
 pub(super) struct World {
     pub nodes: Vec<Node>,
     pub rng: StdRng,
-    /// The first nodes are those of validators.
-    pub validators: usize,
+    /// The weights of the first nodes, which are those of validators.
+    pub weights: Vec<u64>,
+    pub height: u64,
+    /// Whether the validators decide no blocks, although they may all be connected.
+    pub is_halted: bool,
+    /// Pairs of nodes between which all packets are lost, the lower number first.
+    pub cuts: BTreeSet<(usize, usize)>,
     /// Nodes that can reach only each other.
     island: BTreeSet<usize>,
-    numbers: HashMap<PeerId, usize>,
+    pub numbers: HashMap<PeerId, usize>,
     /// Events by time, node and its peer. That order does not depend on the order of any hash map.
     events: BTreeMap<(u64, usize, usize, u64), Event>,
     scheduled: u64,
     start: Instant,
-    now_ms: u64,
+    pub now_ms: u64,
 }
 
 impl World {
-    pub fn new(seed: u64, validators: usize, kind: Kind) -> Self {
-        let mut world = Self {
+    /// Returns a world without nodes, whose first ones will be validators.
+    pub fn empty(seed: u64, weights: Vec<u64>) -> Self {
+        Self {
             nodes: Vec::new(),
             rng: StdRng::seed_from_u64(seed),
-            validators,
+            weights,
+            height: 0,
+            is_halted: false,
+            cuts: BTreeSet::new(),
             island: BTreeSet::new(),
             numbers: HashMap::new(),
             events: BTreeMap::new(),
             scheduled: 0,
             start: Instant::now(),
             now_ms: 0,
-        };
-        (0..validators).for_each(|_| _ = world.add(kind, &[]));
-        (0..validators).for_each(|node| world.learn_validators(node));
+        }
+    }
+
+    /// Returns a world with connected validators of equal weight.
+    pub fn new(seed: u64, validators: usize, kind: Kind) -> Self {
+        let mut world = Self::empty(seed, vec![1; validators]);
+        (0..validators).for_each(|_| _ = world.declare(kind));
+        (0..validators).for_each(|node| world.start(node));
         world.run(3);
         world
     }
 
-    fn now(&self) -> Instant {
+    pub fn now(&self) -> Instant {
         self.start + Duration::from_millis(self.now_ms)
+    }
+
+    pub fn validators(&self) -> usize {
+        self.weights.len()
     }
 
     pub fn id(&self, node: usize) -> PeerId {
@@ -120,46 +105,55 @@ impl World {
         peers.map(|(id, _)| self.numbers[id]).collect()
     }
 
-    /// Starts a node within the next second, and returns its number.
-    pub fn add(&mut self, kind: Kind, seeds: &[usize]) -> usize {
+    pub fn upstreams(&self, node: usize) -> Vec<usize> {
+        self.nodes[node].manager.upstreams.peers().map(|id| self.numbers[&id]).collect()
+    }
+
+    /// Creates a node that does not run yet, and returns its number.
+    pub fn declare(&mut self, kind: Kind) -> usize {
         let number = self.nodes.len();
-        let keypair = Keypair::ed25519_from_bytes(self.rng.random::<[u8; 32]>()).unwrap();
-        let host = kind.subnet.map_or(format!("11.{}.{}.1", number / 256, number % 256), |net| format!("12.0.{net}.1"));
-        let bootstrap = seeds.iter().map(|seed| self.nodes[*seed].address.clone().with_p2p(self.id(*seed)).unwrap());
-        let config = NetworkConfig {
-            bootstrap: bootstrap.collect(),
-            peers_max: kind.places,
-            ..NetworkConfig::new(GenesisHash([7; 32]), keypair)
-        };
-        let mut manager = PeerManager::new(&config, Extras::default(), Counters::default(), self.now());
-        manager.salt = self.rng.random();
-        manager.rng = StdRng::seed_from_u64(self.rng.random());
-        manager.set_active(true, self.now());
-        self.numbers.insert(manager.own, number);
-        self.nodes.push(Node {
-            key: config.keypair.public(),
-            place: manager.own.into(),
-            manager,
-            kind,
-            is_running: true,
-            accepted: 0,
-            routes: BTreeSet::new(),
-            hops: None,
-            address: format!("/ip4/{host}/tcp/{}", number + 1).parse().unwrap(),
-            links: BTreeMap::new(),
-            timer_ms: None,
-        });
+        self.nodes.push(Node::new(number, kind, self.rng.random(), self.start));
+        self.numbers.insert(self.id(number), number);
         let delay_ms = self.rng.random_range(0..1_000);
         self.schedule(delay_ms, number, number, Event::Tick);
         number
     }
 
+    /// Starts a node, and returns its number.
+    pub fn add(&mut self, kind: Kind, seeds: &[usize]) -> usize {
+        let number = self.declare(kind);
+        self.nodes[number].seeds = seeds.to_vec();
+        self.start(number);
+        number
+    }
+
+    /// Starts a node with the peers that it has saved.
+    pub fn start(&mut self, node: usize) {
+        let Node { seeds, reserved, .. } = &self.nodes[node];
+        let bootstrap = seeds.iter().chain(reserved).map(|peer| self.nodes[*peer].full_address()).collect();
+        let reserved = reserved.iter().map(|peer| self.id(*peer)).collect();
+        let (seed, now) = (self.rng.random(), self.now());
+        let saved = if self.nodes[node].knows_validators() { self.announcements() } else { Vec::new() };
+        self.nodes[node].start(bootstrap, reserved, saved, seed, now);
+        self.events.retain(|(_, owner, ..), event| *owner != node || matches!(event, Event::Tick));
+        if node < self.validators() {
+            self.learn_validators(node);
+        }
+    }
+
+    /// Ends a node in good order.
+    pub fn stop(&mut self, node: usize) {
+        for peer in self.nodes[node].links.clone().into_keys() {
+            self.send(node, peer, Message::Close);
+        }
+        self.nodes[node].links.clear();
+        self.nodes[node].life = Life::Stopped;
+    }
+
     /// Ends a node without a word to its peers.
     pub fn kill(&mut self, node: usize) {
-        self.nodes[node].is_running = false;
-        for (peer, link) in std::mem::take(&mut self.nodes[node].links) {
-            self.schedule(DEAD_LINK_MS, peer, node, Event::Received(link, Message::Close));
-        }
+        self.nodes[node].links.clear();
+        self.nodes[node].life = Life::Vanished;
     }
 
     /// Separates these nodes from all others, and ends any earlier separation.
@@ -171,6 +165,15 @@ impl World {
         }
     }
 
+    /// Loses all packets between two nodes from now on. With `is_reset`, both notice the end of their connection.
+    pub fn cut(&mut self, one: usize, other: usize, is_reset: bool) {
+        self.cuts.insert((one.min(other), one.max(other)));
+        if is_reset {
+            self.disconnect(one, other);
+            self.disconnect(other, one);
+        }
+    }
+
     /// Connects two nodes at once, whatever their managers have planned.
     pub fn call(&mut self, from: usize, to: usize) {
         self.connect(from, to, DialOpts::from(self.id(to)).connection_id());
@@ -178,7 +181,7 @@ impl World {
 
     /// Makes the first follower a validator, and tells all nodes.
     pub fn bond(&mut self) {
-        self.validators += 1;
+        self.weights.push(1);
         (0..self.nodes.len()).for_each(|node| self.learn_validators(node));
     }
 
@@ -186,10 +189,19 @@ impl World {
         for _ in 0..seconds {
             let end_ms = self.now_ms + 1_000;
             while let Some(entry) = self.events.first_entry().filter(|entry| entry.key().0 < end_ms) {
-                let ((at_ms, node, peer, _), event) = entry.remove_entry();
+                let ((at_ms, node, peer, order), event) = entry.remove_entry();
                 self.now_ms = at_ms;
-                if self.nodes[node].is_running {
-                    self.handle(node, peer, event);
+                let is_underway =
+                    matches!(&event, Event::Received(link, _) if self.nodes[node].links.get(&peer) == Some(link));
+                let is_delayed = is_underway && self.is_cut(node, peer);
+                match self.nodes[node].life {
+                    _ if matches!(event, Event::Tick) => self.tick(node),
+                    Life::Running if !is_delayed => self.handle(node, peer, event),
+                    // Faults end at a full second. Until then TCP keeps the messages, in their order.
+                    Life::Running | Life::Frozen => _ = self.events.insert((end_ms, node, peer, order), event),
+                    Life::Stopped | Life::Vanished => {}
+                }
+                if self.nodes[node].life == Life::Running {
                     self.act(node);
                 }
             }
@@ -198,39 +210,14 @@ impl World {
         }
     }
 
-    /// Follows one block's votes from the validators through all relays.
-    fn spread_votes(&mut self) {
-        let now = self.now();
-        for number in 0..self.nodes.len() {
-            let hops = if number < self.validators { Some(0) } else { self.has_all_validators(number).then_some(1) };
-            self.nodes[number].hops = hops;
-        }
-        let mut reached: VecDeque<usize> = (0..self.nodes.len()).filter(|it| self.nodes[*it].hops.is_some()).collect();
-        while let Some(relay) = reached.pop_front() {
-            let Node { manager, kind, hops, .. } = &self.nodes[relay];
-            let further = hops.map(|hops| hops + 1);
-            let id = manager.own;
-            let served = manager.takers.peers().filter(|peer| manager.takers.is_served(peer) && !kind.withholds);
-            for taker in served.map(|peer| self.numbers[peer]).collect::<Vec<_>>() {
-                let node = &mut self.nodes[taker];
-                node.manager.on_relayed(&id, now);
-                if node.hops.is_none() && node.links.contains_key(&relay) && node.manager.relays.contains(&id) {
-                    node.hops = further;
-                    reached.push_back(taker);
-                }
-            }
-        }
+    fn is_cut(&self, one: usize, other: usize) -> bool {
+        self.cuts.contains(&(one.min(other), one.max(other)))
     }
 
-    fn has_all_validators(&self, node: usize) -> bool {
-        (0..self.validators).all(|other| other == node || self.nodes[node].links.contains_key(&other))
-    }
-
-    fn learn_validators(&mut self, node: usize) {
-        let all: Vec<_> = self.nodes[..self.validators].iter().map(|it| (it.manager.own, it.address.clone())).collect();
-        let manager = &mut self.nodes[node].manager;
-        manager.validators.store(Arc::new(all.iter().map(|(id, _)| *id).collect()));
-        all.into_iter().for_each(|(id, address)| manager.on_announced(id, vec![address]));
+    /// Returns whether two nodes have a connection that carries data.
+    pub fn carries(&self, one: usize, other: usize) -> bool {
+        let link = |node: usize, peer| self.nodes[node].links.get(&peer).filter(|_| self.nodes[node].is_running());
+        link(one, other).is_some() && link(one, other) == link(other, one) && !self.is_cut(one, other)
     }
 
     fn schedule(&mut self, delay_ms: u64, node: usize, peer: usize, event: Event) {
@@ -249,20 +236,24 @@ impl World {
         }
     }
 
-    fn can_dial(&self, from: usize, to: usize) -> bool {
-        let Node { kind, is_running, .. } = self.nodes[to];
-        kind.is_public && is_running && self.island.contains(&from) == self.island.contains(&to)
+    pub fn can_dial(&self, from: usize, to: usize) -> bool {
+        let Node { kind, reserved, .. } = &self.nodes[to];
+        let is_open = kind.is_public && (!kind.is_hidden || reserved.contains(&from));
+        let is_near = self.island.contains(&from) == self.island.contains(&to) && !self.is_cut(from, to);
+        is_open && is_near && self.nodes[to].is_running()
     }
 
-    fn dial(&mut self, from: usize, to: usize, outcome: Event) {
-        let delay_ms = if self.can_dial(from, to) { 5 * Self::delay_ms(from, to) } else { CONNECT_TIMEOUT_MS };
-        self.schedule(delay_ms, from, to, outcome);
+    fn dial(&mut self, from: usize, to: usize, outcome: fn(ConnectionId, bool) -> Event, link: ConnectionId) {
+        let is_reached = self.can_dial(from, to);
+        let is_answered = is_reached || (self.nodes[to].life == Life::Stopped && !self.is_cut(from, to));
+        let delay_ms = if is_answered { 5 * Self::delay_ms(from, to) } else { CONNECT_TIMEOUT_MS };
+        self.schedule(delay_ms, from, to, outcome(link, is_reached));
     }
 
     fn disconnect(&mut self, node: usize, peer: usize) {
         self.send(node, peer, Message::Close);
         if let Some(link) = self.nodes[node].links.get(&peer) {
-            self.schedule(0, node, peer, Event::Received(*link, Message::Close));
+            self.schedule(0, node, peer, Event::Closed(*link));
         }
     }
 
@@ -270,45 +261,46 @@ impl World {
         let now = self.now();
         let id = self.id(peer);
         let is_reached = self.can_dial(node, peer);
-        let is_linked = self.nodes[node].links.contains_key(&peer) || self.nodes[peer].links.contains_key(&node);
+        let is_linked = self.nodes[node].links.contains_key(&peer) || self.carries(peer, node);
         let Node { manager, links, timer_ms, .. } = &mut self.nodes[node];
         match event {
-            Event::Tick => self.tick(node),
             Event::Timer => {
                 timer_ms.take_if(|at_ms| *at_ms <= self.now_ms);
                 manager.on_timer(now);
             }
-            Event::DialledBack => manager.on_dialled_back(&id, is_reached, now),
-            Event::Dialled(link) if is_linked => _ = manager.dials.remove(&link), // one of crossing dials is closed (N-38)
-            Event::Dialled(link) if is_reached => self.connect(node, peer, link),
-            Event::Dialled(link) => manager.on_dial_failed(link, Some(id), &DialError::Aborted, now),
+            Event::DialledBack(was_reached) => manager.on_dialled_back(id, was_reached, now),
+            Event::Dialled(link, _) if is_linked => _ = manager.dials.remove(&link), // one of crossing dials is closed (N-38)
+            Event::Dialled(link, true) if is_reached => self.connect(node, peer, link),
+            Event::Dialled(link, _) => manager.on_dial_failed(link, Some(id), &DialError::Aborted, now),
             Event::Received(link, message) if links.get(&peer) == Some(&link) => self.receive(node, peer, message),
-            Event::Received(..) => {}
+            Event::Closed(link) if links.get(&peer) == Some(&link) => self.receive(node, peer, Message::Close),
+            Event::Tick | Event::Received(..) | Event::Closed(_) => {}
         }
     }
 
     fn tick(&mut self, node: usize) {
-        let now = self.now();
-        let lacks_votes = !self.has_all_validators(node);
-        for other in (0..self.validators).filter(|other| node < self.validators && *other != node && lacks_votes) {
-            let (id, address) = (self.id(other), self.nodes[other].address.clone());
-            self.nodes[node].manager.dial(id, vec![address], now); // N-35
+        self.schedule(1_000, node, node, Event::Tick);
+        if !self.nodes[node].is_running() {
+            return;
         }
-        for (peer, link) in self.nodes[node].links.clone() {
-            let id = self.id(peer);
-            if self.nodes[peer].is_running {
-                self.nodes[node].manager.peers.pinged(&id, link, Duration::ZERO, now);
+        let now = self.now();
+        for (peer, connection) in self.nodes[node].links.clone() {
+            let result = if self.carries(node, peer) { Ok(Duration::ZERO) } else { Err(ping::Failure::Timeout) };
+            // Pings are two seconds apart.
+            if (self.now_ms / 1_000 + peer as u64).is_multiple_of(2) {
+                let event = ping::Event { peer: self.id(peer), connection, result };
+                self.nodes[node].manager.on_ping(&event, now);
             }
         }
-        let manager = &mut self.nodes[node].manager;
-        manager.relay_needs.set_own(lacks_votes);
-        manager.extras.handles.reception.set_tip(self.now_ms / 1_000, false);
-        manager.on_tick(now);
-        self.schedule(1_000, node, node, Event::Tick);
+        self.run_discovery(node);
+        self.nodes[node].manager.on_tick(now);
     }
 
     fn connect(&mut self, from: usize, to: usize, link: ConnectionId) {
         let now = self.now();
+        if self.nodes[to].links.contains_key(&from) {
+            self.receive(to, from, Message::Close); // the dead connection that the new one replaces (N-38)
+        }
         let [source, address] = [from, to].map(|node| self.nodes[node].address.clone());
         let listener = ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: source };
         let dialler = ConnectedPoint::Dialer { address, role_override: Endpoint::Dialer, port_use: PortUse::New };
@@ -319,6 +311,7 @@ impl World {
             self.schedule(2 * Self::delay_ms(from, to), node, peer, Event::Received(link, Message::Identify));
         }
         self.nodes[to].accepted += 1;
+        self.nodes[from].visits += usize::from(to < self.validators());
         self.act(to);
     }
 
@@ -327,21 +320,27 @@ impl World {
         let id = self.id(peer);
         match message {
             Message::Identify => {
+                let Node { key, kind, address, manager, .. } = &self.nodes[peer];
+                let votes = StreamProtocol::try_from_owned(votes_protocol_prefix(&manager.version)).unwrap();
                 let info = identify::Info {
-                    public_key: self.nodes[peer].key.clone(),
-                    protocol_version: self.nodes[peer].manager.version.clone(),
+                    public_key: key.public(),
+                    protocol_version: manager.version.clone(),
                     agent_version: String::new(),
-                    listen_addrs: vec![self.nodes[peer].address.clone()],
-                    protocols: vec![LINK_STATE],
+                    listen_addrs: if kind.is_hidden { Vec::new() } else { vec![address.clone()] },
+                    protocols: vec![if kind.is_old || self.nodes[node].kind.is_old { votes } else { LINK_STATE }],
                     observed_addr: self.nodes[node].address.clone(),
                     signed_peer_record: None,
                 };
                 self.nodes[node].manager.on_identified(id, &info, now);
                 Topic::ALL.iter().for_each(|_| self.nodes[node].manager.on_subscribed(id, now));
+                // A node of 0.5.0 has the validators announce themselves to all.
+                if self.nodes[peer].kind.is_old || self.nodes[node].kind.is_old {
+                    self.receive(node, peer, Message::Announcements);
+                }
             }
             Message::State(state) => self.nodes[node].manager.on_link_state(id, state, now),
-            Message::Subscription(takes) => self.nodes[node].manager.set_taker(id, takes, now),
-            Message::Announcements if self.nodes[peer].manager.validators.load().is_empty() => {}
+            Message::Subscription(takes) => self.nodes[node].manager.on_relay_subscription(id, takes, now),
+            Message::Announcements if !self.nodes[peer].knows_validators() => {}
             Message::Announcements => self.learn_validators(node),
             Message::Nodes(named) => {
                 for other in named {
@@ -360,25 +359,27 @@ impl World {
         while let Some(action) = self.nodes[node].manager.actions.pop_front() {
             match action {
                 Action::Dial(dial) => {
-                    self.dial(node, self.numbers[&dial.get_peer_id().unwrap()], Event::Dialled(dial.connection_id()));
+                    self.dial(node, self.numbers[&dial.get_peer_id().unwrap()], Event::Dialled, dial.connection_id());
                 }
-                Action::DialBack(id, _) => self.dial(node, self.numbers[&id], Event::DialledBack),
-                Action::Disconnect(id) => self.disconnect(node, self.numbers[&id]),
+                Action::DialBack(id, _) => {
+                    let outcome = |_, is_reached| Event::DialledBack(is_reached);
+                    self.dial(node, self.numbers[&id], outcome, ConnectionId::new_unchecked(0));
+                }
+                Action::Disconnect(id) | Action::Close(id, _) => self.disconnect(node, self.numbers[&id]),
                 Action::Route(id, addresses) => self.route(node, self.numbers[&id], !addresses.is_empty()),
                 Action::Search => self.search(node),
-                Action::Subscribe(id, takes) => self.send(node, self.numbers[&id], Message::Subscription(takes)),
+                Action::Subscribe(id, takes) => {
+                    self.nodes[node].changes += 1;
+                    self.send(node, self.numbers[&id], Message::Subscription(takes));
+                }
                 Action::Tell(id, state) => self.send(node, self.numbers[&id], Message::State(state)),
                 Action::SendAnnouncements(id) => self.send(node, self.numbers[&id], Message::Announcements),
                 _ => {}
             }
         }
+        self.run_driver(node);
         let now = self.now();
         let Node { manager, timer_ms, .. } = &mut self.nodes[node];
-        let has_feed = manager.relays.peers().any(|peer| manager.relays.proven_feed_of(&peer).is_some());
-        if manager.extras.handles.reception.set_hearing(has_feed || manager.is_validating() || !manager.needs_relays())
-        {
-            manager.review_soon(now);
-        }
         let delay_ms = manager.deadline().map(|at| at.saturating_duration_since(now).as_millis() as u64 + 1);
         if let Some(delay_ms) = delay_ms.filter(|delay_ms| timer_ms.is_none_or(|at_ms| self.now_ms + delay_ms < at_ms))
         {

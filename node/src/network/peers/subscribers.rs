@@ -4,26 +4,18 @@
 //! are told to prefer another relay, and are served as far as a budget allows, which is all of them unless payments are many.
 
 use super::link_state::Offer;
+use super::{Peers, Role};
 use crate::bounds::RELAY_TAKERS_MAX;
+use crate::network::address_book::subnet;
 use libp2p::PeerId;
 use std::collections::HashMap;
-use std::net::IpAddr;
 
 /// Bytes per second that a relay sends to all its subscribers, beyond which it serves only the first ones.
 const BYTES_PER_SECOND_MAX: usize = 8 * 1024 * 1024;
 
-/// The basis of a subscriber's claim to a place.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Claim {
-    /// A validator's node or a configured peer, which needs no place.
-    Exempt,
-    /// Any other peer, with its subnet (N-19).
-    Subnet(Option<IpAddr>),
-}
-
 /// The peers that want relayed votes.
 #[derive(Debug, Default)]
-pub(in crate::network) struct Takers {
+pub(in crate::network) struct Subscribers {
     /// Subscribers, earliest first.
     all: Vec<PeerId>,
     served: HashMap<PeerId, Offer>,
@@ -35,7 +27,7 @@ pub(in crate::network) struct Takers {
     peak_bytes: usize,
 }
 
-impl Takers {
+impl Subscribers {
     pub(in crate::network) const fn count(&self) -> usize {
         self.all.len()
     }
@@ -89,20 +81,19 @@ impl Takers {
 
     /// Assigns the places: to the earliest subscriber of each subnet, then to the second of each,
     /// and so on. Peer ids are free, but subnets are not.
-    pub(super) fn share(&mut self, claim: impl Fn(&PeerId) -> Claim) {
-        let mut crowds: HashMap<Option<IpAddr>, usize> = HashMap::new();
+    pub(super) fn share(&mut self, peers: &Peers) {
+        let mut crowds: HashMap<_, usize> = HashMap::new();
         let mut queue = Vec::new();
         self.served.clear();
         self.queued = 0;
         self.peak_bytes = std::mem::take(&mut self.sent_bytes).max(self.peak_bytes - self.peak_bytes / 16);
-        for peer in &self.all {
-            match claim(peer) {
-                Claim::Exempt => _ = self.served.insert(*peer, Offer::Free),
-                Claim::Subnet(subnet) => {
-                    let crowd = crowds.entry(subnet).or_default();
-                    *crowd += 1;
-                    queue.push((*crowd, *peer));
-                }
+        for (id, peer) in self.all.iter().filter_map(|id| peers.get_key_value(id)) {
+            if peer.role == Role::Stranger {
+                let crowd = crowds.entry(subnet(&peer.address)).or_default();
+                *crowd += 1;
+                queue.push((*crowd, *id));
+            } else {
+                self.served.insert(*id, Offer::Free);
             }
         }
         queue.sort_by_key(|(rank, _)| *rank); // stable, so earlier subscribers stay ahead
@@ -113,34 +104,41 @@ impl Takers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::peers::Peer;
 
-    fn subnet(number: usize) -> Claim {
-        Claim::Subnet(Some([198, 18, u8::try_from(number).unwrap(), 0].into()))
+    fn claim(subnet: usize, role: Role) -> Peer {
+        let address: libp2p::Multiaddr = format!("/ip4/198.18.{subnet}.1/tcp/1").parse().unwrap();
+        let endpoint = libp2p::core::ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: address };
+        Peer::new(&endpoint, role, 0, std::time::Instant::now())
+    }
+
+    fn stranger(subnet: usize) -> Peer {
+        claim(subnet, Role::Stranger)
     }
 
     /// Subscribes one peer for each claim, and returns the numbers of those that are served under a heavy load.
-    fn served(claims: &[Claim]) -> Vec<usize> {
+    fn served(claims: Vec<Peer>) -> Vec<usize> {
         let peers: Vec<PeerId> = claims.iter().map(|_| PeerId::random()).collect();
-        let mut takers = Takers::default();
-        peers.iter().for_each(|peer| takers.add(*peer, false));
-        assert_eq!(takers.served.len(), peers.len(), "all, without a load");
-        takers.charge(BYTES_PER_SECOND_MAX);
-        takers.share(|peer| claims[peers.iter().position(|each| each == peer).unwrap()]);
-        (0..peers.len()).filter(|number| takers.is_served(&peers[*number])).collect()
+        let mut subscribers = Subscribers::default();
+        peers.iter().for_each(|peer| subscribers.add(*peer, false));
+        assert_eq!(subscribers.served.len(), peers.len(), "all, without a load");
+        subscribers.charge(BYTES_PER_SECOND_MAX);
+        subscribers.share(&peers.iter().copied().zip(claims).collect());
+        (0..peers.len()).filter(|number| subscribers.is_served(&peers[*number])).collect()
     }
 
     /// Regression test: the first 32 subscribers kept all others out.
     #[test]
     fn a_crowd_from_few_subnets_keeps_out_neither_a_follower_nor_a_validator_n_36() {
-        let crowd = (0..200).map(|number| subnet(number % 20));
-        let claims: Vec<Claim> = crowd.chain([subnet(99), Claim::Exempt]).collect();
+        let crowd = (0..200).map(|number| stranger(number % 20));
+        let claims: Vec<Peer> = crowd.chain([stranger(99), claim(0, Role::Validator)]).collect();
         let expected: Vec<usize> = (0..RELAY_TAKERS_MAX - 1).chain([200, 201]).collect();
-        assert_eq!(served(&claims), expected);
+        assert_eq!(served(claims), expected);
     }
 
     #[test]
     fn a_crowd_from_many_subnets_displaces_no_earlier_subscriber_n_36() {
-        let claims: Vec<Claim> = (0..200).map(subnet).collect();
-        assert_eq!(served(&claims), (0..RELAY_TAKERS_MAX).collect::<Vec<_>>());
+        let claims: Vec<Peer> = (0..200).map(stranger).collect();
+        assert_eq!(served(claims), (0..RELAY_TAKERS_MAX).collect::<Vec<_>>());
     }
 }

@@ -1,0 +1,81 @@
+//! Single faults, each with the story of a follower that was cut off.
+
+use super::node::{AT_HOME, Kind, Life, PUBLIC};
+use super::world::World;
+use super::{arrive, have_votes};
+
+/// Regression test: a validator counted as a path whatever it delivered or said.
+#[test]
+fn a_follower_leaves_validators_that_freeze_or_lose_the_others_n_18() {
+    for is_frozen in [true, false] {
+        let mut world = World::new(20, 9, PUBLIC);
+        let follower = world.add(AT_HOME, &[0]);
+        world.run(40);
+        let own = world.lasting(follower);
+        assert_eq!(own.len(), 2);
+        for &validator in &own {
+            world.nodes[validator].life = if is_frozen { Life::Frozen } else { Life::Running };
+            (0..9).filter(|other| !own.contains(other)).for_each(|other| world.cut(validator, other, false));
+        }
+        world.run(1);
+        assert!(!have_votes(&world, &[follower]));
+        world.run(8);
+        assert!(have_votes(&world, &[follower]), "frozen: {is_frozen}");
+    }
+}
+
+/// Regression test: it closed all but two, which are no source by themselves, and had a gap.
+#[test]
+fn a_follower_keeps_its_links_with_validators_that_report_no_feed_p_10() {
+    let mut world = World::new(21, 9, Kind { is_old: true, ..PUBLIC });
+    let follower = world.add(AT_HOME, &Vec::from_iter(0..9));
+    world.run(60);
+    assert_eq!(world.lasting(follower).len(), 9);
+}
+
+#[test]
+fn a_restarted_follower_finds_a_peer_that_worked_when_nothing_else_answers_n_18() {
+    let mut world = World::new(22, 1, PUBLIC);
+    let public = arrive(&mut world, 1, PUBLIC, &[0])[0];
+    let follower = arrive(&mut world, 1, AT_HOME, &[0])[0];
+    world.run(5);
+    world.stop(follower);
+    world.cut(follower, 0, true);
+    world.start(follower);
+    world.run(3);
+    assert!(world.upstreams(follower) == [public] && have_votes(&world, &[follower]));
+}
+
+#[test]
+fn a_ring_that_loses_the_validators_withdraws_its_routes_without_counting_up_n_36() {
+    let mut world = World::new(23, 1, PUBLIC);
+    let door = arrive(&mut world, 1, PUBLIC, &[0])[0];
+    (2..7).for_each(|node| world.cut(0, node, false));
+    let ring = arrive(&mut world, 5, PUBLIC, &[door]);
+    world.run(30);
+    assert!(have_votes(&world, &ring));
+    world.stop(door);
+    for _ in 0..10 {
+        world.run(1);
+        assert!(ring.iter().all(|node| world.nodes[*node].claimed_hops().is_none()));
+    }
+}
+
+/// Regression test: it preferred any peer of another subnet to a second validator, even one that it fed itself.
+#[test]
+fn a_follower_prefers_a_validator_to_a_peer_that_is_behind_it_n_36() {
+    let mut world = World::new(24, 9, Kind { subnet: Some(1), ..PUBLIC });
+    let follower = arrive(&mut world, 1, PUBLIC, &[0])[0];
+    let behind = [follower + 1, follower + 2];
+    for node in behind {
+        (0..9).for_each(|validator| world.cut(validator, node, false));
+        world.add(PUBLIC, &[follower]);
+    }
+    let far = world.add(PUBLIC, &[0]);
+    (0..9).for_each(|validator| world.cut(validator, far, false));
+    world.call(follower, far);
+    world.call(far, behind[0]);
+    world.run(90);
+    assert!(have_votes(&world, &[far]) && world.nodes[follower].manager.peers[&world.id(far)].is_path());
+    assert!(world.upstreams(follower).iter().all(|upstream| *upstream < 9));
+}

@@ -1,0 +1,200 @@
+//! Enters the events of connections into the table of peers.
+
+use super::peer::{Handshake, Peer, Proof, Role, Slot};
+use super::{Action, PeerManager, VISIT};
+use crate::bounds::{AGENT_CHARS_MAX, PEERS_WANTED};
+use crate::network::Event;
+use crate::network::address_book::{Target, split_peer};
+use crate::network::names::{LINK_STATE, votes_protocol_prefix};
+use libp2p::core::ConnectedPoint;
+use libp2p::swarm::ConnectionId;
+use libp2p::{PeerId, identify, ping};
+use rand::RngExt;
+use std::time::Instant;
+
+/// Number of a node's first peers that it asks for their stored announcements (N-34).
+const INFORMANTS: usize = 3;
+
+impl PeerManager {
+    pub(in crate::network) fn on_connected(
+        &mut self,
+        id: PeerId,
+        link: ConnectionId,
+        endpoint: &ConnectedPoint,
+        now: Instant,
+    ) {
+        if let Some((Target::Address(address), _)) = self.dials.remove(&link) {
+            self.book.resolved(&address, id);
+        }
+        self.config.peer_rules.connected(id);
+        match self.peers.get(&id) {
+            // Both sides dial again, and the direct dial has a head start (N-39).
+            Some(peer) if peer.is_relayed() && !endpoint.is_relayed() => self.actions.push_back(Action::Disconnect(id)),
+            Some(_) => {}
+            None => {
+                let mut peer = Peer::new(endpoint, self.role_of(&id), self.lot(&id), now);
+                peer.owes_announcements = self.peers.len() < INFORMANTS || (!peer.inbound && self.is_needy());
+                let needs_slot = peer.is_uninvited();
+                self.peers.insert(id, peer);
+                if needs_slot {
+                    self.actions.extend(self.slots.receive(&mut self.peers, &id, now).map(Action::Disconnect));
+                }
+            }
+        }
+        self.peers.entry(id).and_modify(|peer| peer.add_link(link, endpoint, now));
+    }
+
+    /// Handles the end of one of several connections with a peer.
+    pub(in crate::network) fn on_closed(&mut self, id: PeerId, link: ConnectionId) {
+        if self.peers.get_mut(&id).is_some_and(|peer| peer.remove_link(link)) {
+            self.actions.push_back(Action::Disconnect(id)); // it lacks our subscriptions (N-38)
+        }
+    }
+
+    /// Handles the end of the last connection with a peer.
+    pub(in crate::network) fn on_gone(&mut self, id: PeerId, now: Instant) {
+        self.config.peer_rules.forget(&id);
+        self.book.own.forget_report(&id);
+        let Some(gone) = self.peers.remove(&id) else { return };
+        if self.peers.is_empty() {
+            self.publish_peers();
+        }
+        // Report this even if the peer was never ready, since its requests may have left state behind.
+        self.actions.push_back(Action::Report(Event::PeerGone(id)));
+        self.actions.extend(gone.is_routed.then(|| Action::Route(id, Vec::new())));
+        let feed = self.upstreams.feed_of(&id);
+        if feed.is_some() && gone.role == Role::Validator && !gone.links.are_silent(now) {
+            self.upstreams.retired_feed = feed;
+            self.publish_position(now); // the driver must know this when it misses the peer
+        }
+        self.upstreams.interrupt(&id);
+        self.on_relay_subscription(id, false, now);
+        self.plan_redial(id, &gone, now);
+    }
+
+    /// Accepts a peer that identifies as a node of this network (N-10), and returns whether it did.
+    ///
+    /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
+    /// that, the identify timeout closes the connection.
+    pub(in crate::network) fn on_identified(&mut self, id: PeerId, info: &identify::Info, now: Instant) -> bool {
+        let is_fruitless = self.is_needy() && self.peers.iter().any(|(other, peer)| *other != id && peer.is_lasting());
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        let remote = split_peer(peer.address.clone()).0;
+        if info.protocol_version != self.version {
+            peer.handshake = Handshake::OtherNetwork;
+            tracing::debug!(peer = %id, version = info.protocol_version, "a node of another network is connected");
+            if !peer.inbound {
+                let (theirs, own) = (&info.protocol_version, &self.version);
+                let reason = format!(
+                    "the node there belongs to the network {theirs}, this node to {own}; if the network was replaced, \
+                     see \"A testnet is reset\" in RECOVERY.md"
+                );
+                self.explain(&Target::Peer(id), &remote, &reason);
+                self.actions.extend((!self.extras.keeps_other_peers).then_some(Action::Disconnect(id)));
+            }
+            return false;
+        }
+        self.book.own.observe(id, &remote, &info.observed_addr);
+        let mut addresses = self.book.own.believed(id, info.listen_addrs.clone(), Some(&remote));
+        addresses.sort_unstable(); // identify lists them in any order
+        if peer.listed != addresses {
+            peer.listed.clone_from(&addresses);
+            peer.addresses_changed();
+            self.actions.extend(std::mem::take(&mut peer.is_routed).then(|| Action::Route(id, Vec::new())));
+        }
+        peer.is_hidden = info.listen_addrs.is_empty() || self.extras.reserved.contains(&id);
+        match &mut peer.slot {
+            _ if peer.handshake >= Handshake::Requests => {}
+            Slot::Temporary { until } => *until = now + VISIT, // a distant visitor has used up much of its time by now
+            _ if peer.inbound => {}
+            _ => {
+                self.seeking.searches.reset();
+                // The wait begins now, and is lifted if the peer turns out to be the missing path.
+                if is_fruitless {
+                    self.seeking.answers.begin(now, self.rng.random());
+                }
+            }
+        }
+        let votes = votes_protocol_prefix(&self.version);
+        peer.handshake = match &info.protocols {
+            names if names.contains(&LINK_STATE) => Handshake::LinkState,
+            names if names.iter().any(|name| name.as_ref().starts_with(&votes)) => Handshake::Gossip,
+            _ => Handshake::Requests,
+        };
+        // Strip control characters, since the user agent is displayed.
+        peer.agent = info.agent_version.chars().filter(|char| !char.is_control()).take(AGENT_CHARS_MAX).collect();
+        self.config.peer_rules.identified(id, &self.version, &info.protocols);
+        self.book.connected(id, addresses);
+        if self.config.peers.load().len() < PEERS_WANTED {
+            self.publish_peers();
+        }
+        self.report_ready(now);
+        self.review_soon(now);
+        true
+    }
+
+    /// Notes that a peer subscribed to one of the network's topics.
+    pub(in crate::network) fn on_subscribed(&mut self, id: PeerId, now: Instant) {
+        self.peers.entry(id).and_modify(|peer| peer.topics = peer.topics.saturating_add(1));
+        self.report_ready(now);
+        self.review_soon(now);
+    }
+
+    /// Reports the peers that have become usable.
+    pub(super) fn report_ready(&mut self, now: Instant) {
+        let mut is_first = !self.peers.values().any(|peer| peer.ready);
+        for (id, peer) in &mut self.peers {
+            if peer.becomes_ready(now) {
+                self.actions.push_back(Action::Report(Event::PeerReady(*id)));
+                // After a time without peers, the whole network may lack this node's announcement.
+                if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
+                    self.extras.handles.greetings.need_gossip();
+                }
+            }
+        }
+    }
+
+    /// Notes that a peer has subscribed to the votes that this node relays, or no longer has.
+    pub(in crate::network) fn on_relay_subscription(&mut self, id: PeerId, is_subscribed: bool, now: Instant) {
+        if is_subscribed {
+            self.subscribers.add(id, self.role_of(&id) != Role::Stranger);
+        } else {
+            self.subscribers.remove(&id);
+        }
+        self.config.relay_needs.set_takers(self.subscribers.count());
+        self.review_soon(now);
+    }
+
+    /// Notes that votes have arrived. Those that a peer does not relay count only if it is a validator, whose own they are.
+    pub(in crate::network) fn on_votes(&mut self, id: &PeerId, are_relayed: bool, now: Instant) {
+        let Some(peer) = self.peers.get_mut(id) else { return };
+        let is_delivery = peer.role == Role::Validator || (are_relayed && self.upstreams.contains(id));
+        if is_delivery && self.upstreams.on_delivery(id, peer, self.extras.handles.reception.height(), now) {
+            self.review_soon(now);
+        }
+    }
+
+    pub(in crate::network) fn on_dialled_back(&mut self, id: PeerId, is_reached: bool, now: Instant) {
+        self.dial_backs = self.dial_backs.saturating_sub(1);
+        if is_reached {
+            self.peers.entry(id).and_modify(|peer| peer.proof = peer.proof.max(Proof::DialledBack));
+            self.review_soon(now);
+        }
+    }
+
+    pub(in crate::network) fn on_ping(&mut self, event: &ping::Event, now: Instant) {
+        let Some(peer) = self.peers.get_mut(&event.peer) else { return };
+        match &event.result {
+            Ok(time) => {
+                peer.links.answered(event.connection, now);
+                peer.ping = Some(*time);
+            }
+            Err(error) if peer.links.is_dead(event.connection, error, now) => {
+                // libp2p would keep a dead connection until TCP gives up.
+                tracing::debug!(peer = %event.peer, %error, "closing an unresponsive connection");
+                self.actions.push_back(Action::Close(event.peer, event.connection));
+            }
+            Err(_) => {}
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Shares a node's inbound slots, which the manual calls *places* (`SPEC.md` N-19).
+//!
+//! Every inbound peer begins as a *visitor*, which may ask for the network's description and for other peers. It gets a
+//! free slot at once. At a full node it takes the slot of a peer that needs it less, or leaves after three seconds.
+//! An evicted peer becomes a visitor too, so it learns why it must go, and where to.
+//!
+//! As in Bitcoin Core, eviction touches only inbound peers, and spares those that have stayed longest. So no number of
+//! newcomers can surround a node, whatever they claim.
+
+use super::link_state::PATHS_MIN;
+use super::peer::{Peer, Proof, Role, Slot};
+use super::{Peers, Subscribers};
+use crate::bounds::{SUBSCRIBE_TIMEOUT_MS, VISIT_MS};
+use crate::network::address_book::subnet;
+use libp2p::PeerId;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+/// Maximum number of visitors. It lets a full seed refer about twenty newcomers a second.
+const VISITORS_MAX: usize = 64;
+/// Minimum interval between log lines that say that the node is full.
+const FULL_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
+pub(super) const VISIT: Duration = Duration::from_millis(VISIT_MS);
+
+/// The reasons to evict a peer, the weightiest first. The greatest goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Dispensability {
+    is_unidentified: bool,
+    penalty: u32,
+    /// Number of other peers from its subnet that have a slot. Peer ids are free, but subnets are not.
+    neighbours: usize,
+    other_paths: u8,
+    /// Whether it cannot be dialled, and so adds no slots to the network.
+    is_leaf: bool,
+}
+
+impl Dispensability {
+    fn of(peer: &Peer, crowds: &Crowds, now: Instant) -> Self {
+        let crowd = crowds.get(&subnet(&peer.address)).copied().unwrap_or_default();
+        Self {
+            is_unidentified: !peer.is_member() && !peer.is_younger_than(SUBSCRIBE_TIMEOUT_MS, now),
+            penalty: peer.penalty,
+            neighbours: crowd.saturating_sub(usize::from(peer.slot == Slot::Held)),
+            // Earlier releases do not say, but they dial every node that they hear of.
+            other_paths: peer.state.map_or(PATHS_MIN, |state| state.other_paths.min(PATHS_MIN)),
+            is_leaf: peer.proof == Proof::Missing,
+        }
+    }
+}
+
+type Crowds = HashMap<Option<IpAddr>, usize>;
+
+fn crowds<'a>(peers: impl Iterator<Item = (&'a PeerId, &'a Peer)>) -> Crowds {
+    let mut crowds = Crowds::new();
+    peers.for_each(|(_, peer)| *crowds.entry(subnet(&peer.address)).or_default() += 1);
+    crowds
+}
+
+/// Returns the text for an operator whose node has no free slot.
+pub(crate) fn full_text(places: usize) -> String {
+    format!(
+        "this node is full: all {places} places for inbound peers are taken, so it evicts peers that have other paths, \
+         or refers newcomers to other nodes; to add places, raise network.peers_max or run another public node \
+         (NETWORK.md)"
+    )
+}
+
+/// Returns the peers that hold a slot. Validators and reserved peers need none.
+pub(super) fn holders(peers: &Peers) -> impl Iterator<Item = (&PeerId, &Peer)> {
+    let needs_slot = |peer: &Peer| peer.inbound && matches!(peer.role, Role::Bootstrap | Role::Stranger);
+    peers.iter().filter(move |(_, peer)| needs_slot(peer) && peer.slot == Slot::Held)
+}
+
+fn visitors(peers: &Peers) -> impl Iterator<Item = (&PeerId, &Peer)> {
+    peers.iter().filter(|(_, peer)| matches!(peer.slot, Slot::Temporary { .. }))
+}
+
+fn assign(peers: &mut Peers, id: &PeerId, slot: Slot) {
+    if let Some(peer) = peers.get_mut(id) {
+        peer.slot = slot;
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct InboundSlots {
+    pub(super) capacity: usize,
+    /// Number of peers that were disconnected for lack of a slot.
+    pub(super) turned_away: u64,
+    full_logged_at: Option<Instant>,
+}
+
+impl InboundSlots {
+    pub(super) const fn new(capacity: usize) -> Self {
+        Self { capacity, turned_away: 0, full_logged_at: None }
+    }
+
+    /// Makes a stranger that has just dialled in a visitor if no slot is free. Returns a visitor that must leave for it.
+    pub(super) fn receive(&mut self, peers: &mut Peers, id: &PeerId, now: Instant) -> Option<PeerId> {
+        if holders(peers).count() > self.capacity {
+            assign(peers, id, Slot::Temporary { until: now + VISIT });
+        }
+        if visitors(peers).count() <= VISITORS_MAX {
+            return None;
+        }
+        let crowds = crowds(visitors(peers));
+        let last = *visitors(peers).max_by_key(|(_, peer)| (crowds.get(&subnet(&peer.address)), peer.connected))?.0;
+        assign(peers, &last, Slot::Closing);
+        self.turned_away += 1;
+        Some(last)
+    }
+
+    /// Admits visitors, and evicts peers for them. Returns the visitors whose time is over.
+    pub(super) fn share(&mut self, peers: &mut Peers, subscribers: &Subscribers, now: Instant) -> Vec<PeerId> {
+        for _ in 0..VISITORS_MAX {
+            if !self.improve(peers, subscribers, now) {
+                break;
+            }
+        }
+        let mut leaving = Vec::new();
+        for (id, peer) in peers {
+            match peer.slot {
+                // A validator's announcement may arrive after its connection.
+                Slot::Temporary { .. } if peer.role != Role::Stranger => peer.slot = Slot::Held,
+                Slot::Temporary { until } if until <= now => {
+                    peer.slot = Slot::Closing;
+                    self.turned_away += 1;
+                    leaving.push(*id);
+                }
+                _ => {}
+            }
+        }
+        leaving
+    }
+
+    /// Moves one peer into or out of a slot, or exchanges two. Returns `false` if that would improve nothing.
+    fn improve(&mut self, peers: &mut Peers, subscribers: &Subscribers, now: Instant) -> bool {
+        let taken = holders(peers).count();
+        if taken >= self.capacity && self.full_logged_at.is_none_or(|at| now >= at + FULL_LOG_INTERVAL) {
+            self.full_logged_at = Some(now);
+            tracing::warn!("{}", full_text(self.capacity));
+        }
+        if taken <= self.capacity && visitors(peers).next().is_none() {
+            return false;
+        }
+        let crowds = crowds(holders(peers));
+        // `timed init` never identifies itself, and needs no slot.
+        let applicants = visitors(peers).filter(|(_, peer)| peer.is_member() && peer.role == Role::Stranger);
+        let best = applicants.map(|(id, peer)| (Dispensability::of(peer, &crowds, now), peer.connected, *id)).min();
+        let visit = Slot::Temporary { until: now + VISIT };
+        match (best, self.most_dispensable(peers, subscribers, &crowds, now)) {
+            (_, Some((_, evicted))) if taken > self.capacity => assign(peers, &evicted, visit),
+            (Some((.., admitted)), _) if taken < self.capacity => assign(peers, &admitted, Slot::Held),
+            (Some((mut newcomer, _, admitted)), Some((holder, evicted))) => {
+                let subnet_of = |id| peers.get(id).map(|peer| subnet(&peer.address));
+                // The evicted peer would no longer be its neighbour.
+                newcomer.neighbours =
+                    newcomer.neighbours.saturating_sub(usize::from(subnet_of(&admitted) == subnet_of(&evicted)));
+                if newcomer >= holder {
+                    return false;
+                }
+                assign(peers, &evicted, visit);
+                assign(peers, &admitted, Slot::Held);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Returns the first peer to evict. The older half of the slots is safe for peers that behave.
+    fn most_dispensable(
+        &self,
+        peers: &Peers,
+        subscribers: &Subscribers,
+        crowds: &Crowds,
+        now: Instant,
+    ) -> Option<(Dispensability, PeerId)> {
+        let mut holders: Vec<_> = holders(peers).collect();
+        holders.sort_unstable_by_key(|(id, peer)| (peer.connected, **id));
+        let exposed = holders.into_iter().enumerate().filter_map(|(seniority, (id, peer))| {
+            let reasons = Dispensability::of(peer, crowds, now);
+            let is_safe = seniority < self.capacity.div_ceil(2) && !reasons.is_unidentified && reasons.penalty == 0;
+            // Among equals, keep peers that get their votes from this node. Break remaining ties randomly: if the newest
+            // went, all full nodes would evict the same peer.
+            (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.lot, *id))
+        });
+        exposed.max().map(|(reasons, .., id)| (reasons, id))
+    }
+}
