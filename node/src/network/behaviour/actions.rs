@@ -19,7 +19,7 @@ impl Behaviour {
         let mut send = |peer, note| Gossip::send_note(&mut protocols.votes, peer, &note);
         match action {
             Action::Disconnect(peer) => close(peer, CloseConnection::All),
-            Action::Close(peer, id) => close(peer, CloseConnection::One(id)),
+            Action::Close(peer, links) => close(peer, links),
             Action::Dial(opts) => to_swarm.push_back(ToSwarm::Dial { opts }),
             Action::DialBack(peer, addresses) => self.dial_backs.start(peer, &addresses),
             Action::Block(peer) => _ = protocols.blocked.block_peer(peer),

@@ -50,7 +50,7 @@ pub enum Notice {
     Stopped,
 }
 
-/// The reason for refusing a connection that is within the limits.
+/// The reason for refusing an established connection.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the connection is not allowed")]
 struct Unwanted;
@@ -328,7 +328,7 @@ impl Behaviour {
     /// Refuses a connection that the node does not want. `address` tells whether it is a circuit.
     fn check_wanted(&self, peer: &PeerId, address: &Multiaddr) -> Result<(), ConnectionDenied> {
         let is_probe = [self.circuits.probes.prober.id, self.dial_backs.prober.id].contains(peer);
-        let is_wanted = !is_probe && self.manager.admits(peer, is_circuit(address));
+        let is_wanted = !is_probe && self.manager.has_room_for(peer) && self.manager.admits(peer, is_circuit(address));
         if is_wanted { Ok(()) } else { Err(ConnectionDenied::new(Unwanted)) }
     }
 

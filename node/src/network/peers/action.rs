@@ -2,7 +2,7 @@
 
 use super::LinkState;
 use crate::network::Event;
-use libp2p::swarm::ConnectionId;
+use libp2p::swarm::CloseConnection;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId};
 
@@ -12,7 +12,7 @@ pub(in crate::network) enum Action {
     Dial(DialOpts),
     /// Close all connections with a peer.
     Disconnect(PeerId),
-    Close(PeerId, ConnectionId),
+    Close(PeerId, CloseConnection),
     Block(PeerId),
     Unblock(PeerId),
     /// Pass a peer's penalty points to gossipsub, and whether it [shares the mesh](super::PeerManager::shares_mesh).

@@ -20,7 +20,7 @@ impl PeerManager {
     }
 
     /// Dials a peer unless it is connected, banned or this node, or has just refused this node.
-    pub(in crate::network) fn dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
+    pub(crate) fn dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
         let must_wait = !self.is_colleague(&peer) && self.book.is_refusing(&peer, now);
         if !self.peers.contains_key(&peer) && !self.is_refused(&peer) && !must_wait {
             self.book.wanted(peer, addresses, now);
@@ -29,7 +29,7 @@ impl PeerManager {
     }
 
     /// Notes a node that a search has found.
-    pub(in crate::network) fn on_found(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
+    pub(crate) fn on_found(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
         if self.config.discovery && !self.is_refused(&peer) && self.book.heard_of(peer, addresses) {
             self.review_soon(now);
         }
@@ -73,13 +73,7 @@ impl PeerManager {
     }
 
     /// Handles a failed dial, also of another behaviour, and one that never started.
-    pub(in crate::network) fn on_dial_failed(
-        &mut self,
-        id: ConnectionId,
-        peer: Option<PeerId>,
-        error: &DialError,
-        now: Instant,
-    ) {
+    pub(crate) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let was_sent = !matches!(error, DialError::NoAddresses | DialError::Denied { .. });
         let target = self.dials.remove(&id).map(|(target, _)| target).or(peer.filter(|_| was_sent).map(Target::Peer));
         // If another dial to this peer is in progress, its outcome counts instead.

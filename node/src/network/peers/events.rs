@@ -7,7 +7,7 @@ use crate::network::Event;
 use crate::network::address_book::{Target, split_peer};
 use crate::network::names::{LINK_STATE, votes_protocol_prefix};
 use libp2p::core::ConnectedPoint;
-use libp2p::swarm::ConnectionId;
+use libp2p::swarm::{CloseConnection, ConnectionId};
 use libp2p::{PeerId, identify, ping};
 use rand::RngExt;
 use std::time::Instant;
@@ -16,13 +16,7 @@ use std::time::Instant;
 const INFORMANTS: usize = 3;
 
 impl PeerManager {
-    pub(in crate::network) fn on_connected(
-        &mut self,
-        id: PeerId,
-        link: ConnectionId,
-        endpoint: &ConnectedPoint,
-        now: Instant,
-    ) {
+    pub(crate) fn on_connected(&mut self, id: PeerId, link: ConnectionId, endpoint: &ConnectedPoint, now: Instant) {
         if let Some((Target::Address(address), _)) = self.dials.remove(&link) {
             self.book.resolved(&address, id);
         }
@@ -45,14 +39,14 @@ impl PeerManager {
     }
 
     /// Handles the end of one of several connections with a peer.
-    pub(in crate::network) fn on_closed(&mut self, id: PeerId, link: ConnectionId) {
+    pub(crate) fn on_closed(&mut self, id: PeerId, link: ConnectionId) {
         if self.peers.get_mut(&id).is_some_and(|peer| peer.remove_link(link)) {
             self.actions.push_back(Action::Disconnect(id)); // it lacks our subscriptions (N-38)
         }
     }
 
     /// Handles the end of the last connection with a peer.
-    pub(in crate::network) fn on_gone(&mut self, id: PeerId, now: Instant) {
+    pub(crate) fn on_gone(&mut self, id: PeerId, now: Instant) {
         self.config.peer_rules.forget(&id);
         self.book.own.forget_report(&id);
         let Some(gone) = self.peers.remove(&id) else { return };
@@ -76,7 +70,7 @@ impl PeerManager {
     ///
     /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
     /// that, the identify timeout closes the connection.
-    pub(in crate::network) fn on_identified(&mut self, id: PeerId, info: &identify::Info, now: Instant) -> bool {
+    pub(crate) fn on_identified(&mut self, id: PeerId, info: &identify::Info, now: Instant) -> bool {
         let is_fruitless = self.is_needy() && self.peers.iter().any(|(other, peer)| *other != id && peer.is_lasting());
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let remote = split_peer(peer.address.clone()).0;
@@ -134,7 +128,7 @@ impl PeerManager {
     }
 
     /// Notes that a peer subscribed to one of the network's topics.
-    pub(in crate::network) fn on_subscribed(&mut self, id: PeerId, now: Instant) {
+    pub(crate) fn on_subscribed(&mut self, id: PeerId, now: Instant) {
         self.peers.entry(id).and_modify(|peer| peer.topics = peer.topics.saturating_add(1));
         self.report_ready(now);
         self.review_soon(now);
@@ -155,7 +149,7 @@ impl PeerManager {
     }
 
     /// Notes that a peer has subscribed to the votes that this node relays, or no longer has.
-    pub(in crate::network) fn on_relay_subscription(&mut self, id: PeerId, is_subscribed: bool, now: Instant) {
+    pub(crate) fn on_relay_subscription(&mut self, id: PeerId, is_subscribed: bool, now: Instant) {
         if is_subscribed {
             self.subscribers.add(id, self.role_of(&id) != Role::Stranger);
         } else {
@@ -166,7 +160,7 @@ impl PeerManager {
     }
 
     /// Notes that votes have arrived. Those that a peer does not relay count only if it is a validator, whose own they are.
-    pub(in crate::network) fn on_votes(&mut self, id: &PeerId, are_relayed: bool, now: Instant) {
+    pub(crate) fn on_votes(&mut self, id: &PeerId, are_relayed: bool, now: Instant) {
         let Some(peer) = self.peers.get_mut(id) else { return };
         let is_delivery = peer.role == Role::Validator || (are_relayed && self.upstreams.contains(id));
         if is_delivery && self.upstreams.on_delivery(id, peer, self.extras.handles.reception.height(), now) {
@@ -174,7 +168,7 @@ impl PeerManager {
         }
     }
 
-    pub(in crate::network) fn on_dialled_back(&mut self, id: PeerId, is_reached: bool, now: Instant) {
+    pub(crate) fn on_dialled_back(&mut self, id: PeerId, is_reached: bool, now: Instant) {
         self.dial_backs = self.dial_backs.saturating_sub(1);
         if is_reached {
             self.peers.entry(id).and_modify(|peer| peer.proof = peer.proof.max(Proof::DialledBack));
@@ -182,7 +176,7 @@ impl PeerManager {
         }
     }
 
-    pub(in crate::network) fn on_ping(&mut self, event: &ping::Event, now: Instant) {
+    pub(crate) fn on_ping(&mut self, event: &ping::Event, now: Instant) {
         let Some(peer) = self.peers.get_mut(&event.peer) else { return };
         match &event.result {
             Ok(time) => {
@@ -192,7 +186,7 @@ impl PeerManager {
             Err(error) if peer.links.is_dead(event.connection, error, now) => {
                 // libp2p would keep a dead connection until TCP gives up.
                 tracing::debug!(peer = %event.peer, %error, "closing an unresponsive connection");
-                self.actions.push_back(Action::Close(event.peer, event.connection));
+                self.actions.push_back(Action::Close(event.peer, CloseConnection::One(event.connection)));
             }
             Err(_) => {}
         }

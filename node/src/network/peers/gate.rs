@@ -1,10 +1,8 @@
-//! Limits on connections per peer and on pending handshakes (`SPEC.md` N-19). They keep an attacker
+//! Limits on pending handshakes and on their rate (`SPEC.md` N-19). They keep an attacker
 //! from blocking others with stalled handshakes or flooding the node with connections.
 
-use super::quota::Bucket;
-use crate::bounds::{
-    CONNECTIONS_PER_PEER_MAX, HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX,
-};
+use crate::bounds::{HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX};
+use crate::network::Bucket;
 use crate::network::address_book::{is_quic, subnet};
 use crate::platform::Visitor;
 use libp2p::core::Endpoint;
@@ -20,12 +18,11 @@ use std::net::IpAddr;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-/// Tracks established connections and incoming handshakes.
+/// Tracks incoming handshakes.
 #[derive(Debug)]
 pub struct Gate {
     /// Whether connections are allowed at all.
     is_open: bool,
-    connections: HashMap<PeerId, usize>,
     pending: HashMap<ConnectionId, Caller>,
     /// Connection rate limit of each public subnet.
     recent: HashMap<Caller, Bucket>,
@@ -55,7 +52,7 @@ struct Crowded;
 impl Gate {
     /// Creates a gate. A closed gate refuses all connections.
     pub(in crate::network) fn new(is_open: bool) -> Self {
-        Self { is_open, connections: HashMap::new(), pending: HashMap::new(), recent: HashMap::new() }
+        Self { is_open, pending: HashMap::new(), recent: HashMap::new() }
     }
 
     /// Opens or closes the gate.
@@ -80,15 +77,6 @@ impl Gate {
         }
         let rate = f64::from(SUBNET_CONNECTIONS_PER_SECOND_MAX);
         self.recent.entry(caller).or_insert(Bucket::full(2.0 * rate, now)).take(now, rate, 2.0 * rate)
-    }
-
-    fn check_peer(&self, peer: &PeerId) -> Result<THandler<Self>, ConnectionDenied> {
-        let count = self.connections.get(peer).copied().unwrap_or_default();
-        if self.is_open && count < CONNECTIONS_PER_PEER_MAX {
-            Ok(dummy::ConnectionHandler)
-        } else {
-            Err(ConnectionDenied::new(Crowded))
-        }
     }
 }
 
@@ -123,12 +111,12 @@ impl NetworkBehaviour for Gate {
     fn handle_established_inbound_connection(
         &mut self,
         id: ConnectionId,
-        peer: PeerId,
+        _: PeerId,
         _: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
         self.pending.remove(&id);
-        self.check_peer(&peer)
+        Ok(dummy::ConnectionHandler)
     }
 
     fn handle_pending_outbound_connection(
@@ -144,27 +132,17 @@ impl NetworkBehaviour for Gate {
     fn handle_established_outbound_connection(
         &mut self,
         _: ConnectionId,
-        peer: PeerId,
+        _: PeerId,
         _: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.check_peer(&peer)
+        Ok(dummy::ConnectionHandler)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        match event {
-            FromSwarm::ListenFailure(failure) => _ = self.pending.remove(&failure.connection_id),
-            FromSwarm::ConnectionEstablished(made) => {
-                self.connections.insert(made.peer_id, made.other_established.saturating_add(1));
-            }
-            FromSwarm::ConnectionClosed(closed) if closed.remaining_established == 0 => {
-                self.connections.remove(&closed.peer_id);
-            }
-            FromSwarm::ConnectionClosed(closed) => {
-                self.connections.insert(closed.peer_id, closed.remaining_established);
-            }
-            _ => {}
+        if let FromSwarm::ListenFailure(failure) = event {
+            self.pending.remove(&failure.connection_id);
         }
     }
 
@@ -234,21 +212,9 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_has_few_connections_and_none_is_made_while_the_gate_is_closed() {
-        let (mut gate, peer) = (Gate::new(true), PeerId::random());
-        gate.connections.insert(peer, CONNECTIONS_PER_PEER_MAX - 1);
-        assert!(gate.check_peer(&peer).is_ok());
-        gate.connections.insert(peer, CONNECTIONS_PER_PEER_MAX);
-        assert!(gate.check_peer(&peer).is_err());
-        assert!(gate.check_peer(&PeerId::random()).is_ok());
-        gate.set_open(false);
-        assert!(gate.check_peer(&PeerId::random()).is_err());
-        let dial = gate.handle_pending_outbound_connection(
-            ConnectionId::new_unchecked(1),
-            Some(PeerId::random()),
-            &[],
-            Endpoint::Dialer,
-        );
-        assert!(dial.is_err());
+    fn no_dial_is_made_while_the_gate_is_closed() {
+        let id = ConnectionId::new_unchecked(1);
+        let dial = |is_open| Gate::new(is_open).handle_pending_outbound_connection(id, None, &[], Endpoint::Dialer);
+        assert!(dial(true).is_ok() && dial(false).is_err());
     }
 }

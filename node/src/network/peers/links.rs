@@ -2,8 +2,8 @@
 
 use crate::bounds::{CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_TIMEOUT_MS};
 use crate::network::transport::is_unsupported;
-use libp2p::ping;
-use libp2p::swarm::ConnectionId;
+use libp2p::swarm::{CloseConnection, ConnectionId};
+use libp2p::{Multiaddr, ping};
 use std::time::{Duration, Instant};
 
 /// Time since the last answer from which a ping's timeout closes the connection, in milliseconds: that of the third
@@ -14,10 +14,12 @@ pub(super) const PROBE_TIME: Duration = Duration::from_millis(PING_INTERVAL_MS +
 /// Maximum time between two connections whose dials have overlapped.
 const OVERLAP_MAX: Duration = Duration::from_millis(CONNECT_TIMEOUT_MS);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Link {
     id: ConnectionId,
     is_inbound: bool,
+    /// Its address, if it leads through a relay.
+    circuit: Option<Multiaddr>,
     since: Instant,
     /// Time of the last answer to a ping.
     answered: Option<Instant>,
@@ -33,22 +35,21 @@ impl Link {
     }
 }
 
-/// The remedy for several connections with one peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Excess {
-    /// Close one of two that were dialled at the same time.
-    Duplicate(ConnectionId),
-    /// Close all, so that both sides start afresh. The peer has replaced a connection that is dead.
-    Stale,
-}
-
 /// The connections with one peer, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Links(Vec<Link>);
 
 impl Links {
-    pub(super) fn add(&mut self, id: ConnectionId, is_inbound: bool, now: Instant) {
-        self.0.push(Link { id, is_inbound, since: now, answered: None });
+    pub(super) fn add(&mut self, id: ConnectionId, is_inbound: bool, circuit: Option<Multiaddr>, now: Instant) {
+        self.0.push(Link { id, is_inbound, circuit, since: now, answered: None });
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn oldest_circuit(&self) -> Option<&Multiaddr> {
+        self.0.iter().find_map(|link| link.circuit.as_ref())
     }
 
     pub(super) fn answered(&mut self, id: ConnectionId, now: Instant) {
@@ -77,14 +78,15 @@ impl Links {
         was_stale
     }
 
-    /// Returns the remedy that is due. `is_lower` tells whether this node has the lower peer id.
-    pub(super) fn excess(&self, is_lower: bool, now: Instant) -> Option<Excess> {
+    /// Returns the connections to close: one of two that were dialled at the same time, or all if the peer has replaced a
+    /// dead one, so that both sides start afresh. `is_lower` tells whether this node has the lower peer id.
+    pub(super) fn excess(&self, is_lower: bool, now: Instant) -> Option<CloseConnection> {
         let [.., older, newest] = self.0.as_slice() else { return None };
         let is_long_ago = |time: Instant| now.saturating_duration_since(time) >= PROBE_TIME;
         let is_dead = |link: &Link| self.is_unanswered(link) && link.is_silent(now);
         newest.answered?;
         if self.0.iter().any(is_dead) {
-            return Some(Excess::Stale);
+            return Some(CloseConnection::All);
         }
         // A later connection that works beside the first is of a second node with the same key.
         let has_overlapped = newest.since.saturating_duration_since(older.since) <= OVERLAP_MAX;
@@ -98,7 +100,7 @@ impl Links {
             (false, true) if !is_lower => Some(older.id),
             _ => None,
         }
-        .map(Excess::Duplicate)
+        .map(CloseConnection::One)
     }
 
     /// Returns whether a connection has answered no ping since a newer one was made.
@@ -122,9 +124,9 @@ mod tests {
     fn two(is_inbound: [bool; 2], distance_seconds: u64) -> (Links, Instant) {
         let (mut links, start) = (Links::default(), Instant::now());
         let second = start + Duration::from_secs(distance_seconds);
-        links.add(id(FIRST), is_inbound[0], start);
+        links.add(id(FIRST), is_inbound[0], None, start);
         links.answered(id(FIRST), start);
-        links.add(id(SECOND), is_inbound[1], second);
+        links.add(id(SECOND), is_inbound[1], None, second);
         links.answered(id(SECOND), second);
         (links, second)
     }
@@ -134,8 +136,8 @@ mod tests {
         let (mut links, since) = two([true, true], 60);
         let last_answer = since - Duration::from_secs(2);
         links.answered(id(FIRST), last_answer);
-        assert_eq!(links.excess(true, last_answer + PROBE_TIME / 2), None);
-        assert_eq!(links.excess(true, last_answer + PROBE_TIME), Some(Excess::Stale));
+        assert!(links.excess(true, last_answer + PROBE_TIME / 2).is_none());
+        assert!(matches!(links.excess(true, last_answer + PROBE_TIME), Some(CloseConnection::All)));
         assert!(links.remove(id(FIRST)), "also if it closes by itself");
     }
 
@@ -153,7 +155,7 @@ mod tests {
     fn a_copy_of_a_node_does_not_displace_the_original_n_38() {
         let (mut links, since) = two([false, true], 60);
         links.answered(id(FIRST), since + PROBE_TIME);
-        assert_eq!([true, false].map(|is_lower| links.excess(is_lower, since + PROBE_TIME)), [None, None]);
+        assert!([true, false].iter().all(|is_lower| links.excess(*is_lower, since + PROBE_TIME).is_none()));
         assert!(!links.remove(id(SECOND)));
     }
 
@@ -162,8 +164,9 @@ mod tests {
         for (is_inbound, own_dial) in [([false, true], FIRST), ([true, false], SECOND)] {
             let (mut links, since) = two(is_inbound, 1);
             links.answered(id(FIRST), since + PROBE_TIME);
-            assert_eq!(links.excess(true, since + PROBE_TIME), None);
-            assert_eq!(links.excess(false, since + PROBE_TIME), Some(Excess::Duplicate(id(own_dial))));
+            assert!(links.excess(true, since + PROBE_TIME).is_none());
+            let closed = links.excess(false, since + PROBE_TIME);
+            assert!(matches!(closed, Some(CloseConnection::One(link)) if link == id(own_dial)));
             assert!(!links.remove(id(own_dial)));
         }
     }

@@ -59,7 +59,6 @@ pub(super) use operator::Order;
 pub(crate) use operator::{PeerControl, PeerError};
 pub(super) use peer::Proof;
 pub(crate) use position::{Position, Reception, Sources};
-pub(crate) use quota::Bucket;
 pub(super) use quota::is_download;
 pub(crate) use rules::Listing;
 pub use rules::PeerRules;
@@ -69,11 +68,10 @@ use super::Counters;
 use super::address_book::{AddressBook, LocalAddresses, Target};
 use super::config::{Extras, NetworkConfig};
 use super::names::network_name;
-use crate::bounds::{IDENTIFY_TIMEOUT_MS, PEERS_WANTED, RELAY_SILENCE_MS};
+use crate::bounds::{CONNECTIONS_PER_PEER_MAX, IDENTIFY_TIMEOUT_MS, PEERS_WANTED, RELAY_SILENCE_MS};
 use arc_swap::ArcSwap;
 use libp2p::PeerId;
 use libp2p::swarm::ConnectionId;
-use links::Excess;
 use outbound::Seeking;
 use peer::{Handshake, Peer, Role};
 use penalties::Penalties;
@@ -225,6 +223,7 @@ impl PeerManager {
             needs_relays: self.needs_relays(),
             sources: sources.as_ref().map_or(&[], |sources| &sources.relays),
             subscribers: &self.subscribers,
+            nearest_path: self.peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min(),
             height: self.extras.handles.reception.height(),
             // The first block of an epoch may come an interval late (B-5).
             patience: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
@@ -307,6 +306,11 @@ impl PeerManager {
         }
     }
 
+    /// Returns whether networking is enabled, and a peer is within its limit of connections (N-19).
+    pub(super) fn has_room_for(&self, peer: &PeerId) -> bool {
+        self.is_active && self.peers.get(peer).is_none_or(|peer| peer.links.count() < CONNECTIONS_PER_PEER_MAX)
+    }
+
     /// Returns whether a peer is this node or is banned.
     pub(super) fn is_refused(&self, peer: &PeerId) -> bool {
         *peer == self.own || self.penalties.is_banned(peer)
@@ -338,10 +342,7 @@ impl PeerManager {
         for (&id, peer) in &self.peers {
             if peer.takes_part_in_gossip() {
                 self.book.note_gossip(&id, true);
-                self.actions.extend(peer.links.excess(self.own < id, now).map(|excess| match excess {
-                    Excess::Duplicate(link) => Action::Close(id, link),
-                    Excess::Stale => Action::Disconnect(id),
-                }));
+                self.actions.extend(peer.links.excess(self.own < id, now).map(|links| Action::Close(id, links)));
             } else if peer.handshake >= Handshake::Gossip && !peer.is_younger_than(MUTE_TIMEOUT_MS, now) {
                 tracing::debug!(peer = %id, "reconnecting to a peer that sends no subscriptions");
                 if !peer.inbound {

@@ -190,7 +190,7 @@ impl PeerManager {
     fn search(&mut self, lacks_paths: bool, now: Instant) {
         let searches = &mut self.seeking.searches;
         let is_due = if lacks_paths { searches.is_over(now) } else { searches.has_lasted(REFRESH_INTERVAL, now) };
-        if self.config.discovery && is_due && self.peers.values().any(|peer| peer.is_routed) {
+        if is_due && self.peers.values().any(|peer| peer.is_routed) {
             searches.begin(now, self.rng.random());
             self.actions.push_back(Action::Search);
         }

@@ -121,8 +121,6 @@ pub(in crate::network) struct Peer {
     /// A number that breaks ties between peers.
     pub(super) lot: u64,
     pub(super) links: Links,
-    /// Its open circuits, oldest first.
-    circuits: Vec<(ConnectionId, Multiaddr)>,
     /// Number of topics to which it has subscribed.
     pub(super) topics: usize,
     pub(super) agent: String,
@@ -170,7 +168,6 @@ impl Peer {
             hops: None,
             lot,
             links: Links::default(),
-            circuits: Vec::new(),
             topics: 0,
             agent: String::new(),
             ping: None,
@@ -181,20 +178,17 @@ impl Peer {
     }
 
     pub(super) fn add_link(&mut self, link: ConnectionId, endpoint: &ConnectedPoint, now: Instant) {
-        self.links.add(link, endpoint.is_listener(), now);
-        self.circuits.extend(endpoint.is_relayed().then(|| (link, address_of(endpoint).clone())));
+        self.links.add(link, endpoint.is_listener(), endpoint.is_relayed().then(|| address_of(endpoint).clone()), now);
     }
 
     /// Removes one of several connections. Returns whether the peer had replaced it (N-38).
     pub(super) fn remove_link(&mut self, link: ConnectionId) -> bool {
+        let was_replaced = self.links.remove(link) && self.is_member();
         self.told = None;
-        self.circuits.retain(|(other, _)| *other != link);
-        if self.is_relayed()
-            && let Some((_, address)) = self.circuits.first()
-        {
+        if let Some(address) = self.links.oldest_circuit().filter(|_| self.is_relayed()) {
             self.address = address.clone();
         }
-        self.links.remove(link) && self.is_member()
+        was_replaced
     }
 
     /// Returns whether the peer is connected through a circuit.

@@ -5,43 +5,12 @@
 //! spends. Its excess requests are refused and retried.
 
 use crate::bounds;
-use crate::network::{Load, Permit, RequestKind};
+use crate::network::{Bucket, Load, Permit, RequestKind};
 use std::time::Instant;
 
 /// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Three
 /// full blocks must overlap to fill a long line, since each stream starts slowly.
 const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
-
-/// A token bucket: `rate` tokens a second, at most `burst` of them saved up.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Bucket {
-    tokens: f64,
-    refilled: Instant,
-}
-
-impl Bucket {
-    /// Creates a full bucket.
-    pub(crate) const fn full(burst: f64, now: Instant) -> Self {
-        Self { tokens: burst, refilled: now }
-    }
-
-    /// Takes a token, if there is one.
-    pub(crate) fn take(&mut self, now: Instant, rate: f64, burst: f64) -> bool {
-        self.take_many(1.0, now, rate, burst)
-    }
-
-    /// Takes `tokens` tokens, if available.
-    pub(crate) fn take_many(&mut self, tokens: f64, now: Instant, rate: f64, burst: f64) -> bool {
-        let elapsed = now.saturating_duration_since(self.refilled).as_secs_f64();
-        self.tokens = (self.tokens + elapsed * rate).min(burst);
-        self.refilled = now;
-        if self.tokens < tokens {
-            return false;
-        }
-        self.tokens -= tokens;
-        true
-    }
-}
 
 #[derive(Debug)]
 pub(in crate::network) struct Budgets {
@@ -103,13 +72,7 @@ impl Budgets {
     }
 
     /// Counts a request of this size against the quota, and returns whether it is allowed.
-    pub(in crate::network) fn allow(
-        &mut self,
-        kind: RequestKind,
-        bytes: usize,
-        is_validator: bool,
-        now: Instant,
-    ) -> bool {
+    pub(crate) fn allow(&mut self, kind: RequestKind, bytes: usize, is_validator: bool, now: Instant) -> bool {
         let rate = f64::from(per_second(kind));
         let index = RequestKind::ALL.iter().position(|each| *each == kind);
         let bucket = index.and_then(|index| self.requests.get_mut(index));
@@ -128,29 +91,29 @@ impl Budgets {
     /// Charges the size of a response to the quota, since one txid can yield many bytes.
     fn charge(&mut self, kind: RequestKind, bytes: usize) {
         if !is_download(kind) {
-            self.txids.tokens -= f64::from(u32::try_from(bytes / ANSWER_BYTES_PER_TXID).unwrap_or(u32::MAX));
+            self.txids.charge(f64::from(u32::try_from(bytes / ANSWER_BYTES_PER_TXID).unwrap_or(u32::MAX)));
         }
     }
 
     /// Reserves queue space for votes, unless too many await verification.
-    pub(in crate::network) fn permit_for_votes(&self, bytes: usize) -> Option<Permit> {
+    pub(crate) fn permit_for_votes(&self, bytes: usize) -> Option<Permit> {
         self.loads.votes.try_acquire(bytes.max(bounds::VOTES_ROOM_BYTES_MIN), bounds::VOTES_PEER_BYTES_MAX)
     }
 
     /// Reserves queue space for transactions, unless too many await a verdict.
-    pub(in crate::network) fn permit_for_transactions(&self, bytes: usize) -> Option<Permit> {
+    pub(crate) fn permit_for_transactions(&self, bytes: usize) -> Option<Permit> {
         let bytes = bytes.max(bounds::TRANSACTIONS_ROOM_BYTES_MIN);
         self.loads.transactions.try_acquire(bytes, bounds::TRANSACTIONS_PEER_BYTES_MAX)
     }
 
     /// Admits a request for certificates, unless the answer to the last one is unread.
-    pub(in crate::network) fn permit_for_certificates(&self) -> Option<Permit> {
+    pub(crate) fn permit_for_certificates(&self) -> Option<Permit> {
         self.loads.certificates.try_acquire(1, 1)
     }
 
     /// Admits a request for blocks or a snapshot, unless too much of them is unread. Until the size of its answer is
     /// known, it takes all the room.
-    pub(in crate::network) fn permit_for_download(&self) -> Option<Permit> {
+    pub(crate) fn permit_for_download(&self) -> Option<Permit> {
         if self.loads.downloads.amount() >= DOWNLOAD_UNREAD_BYTES_MAX {
             return None;
         }
@@ -159,7 +122,7 @@ impl Budgets {
 
     /// Reserves space for a response, unless too many bytes are unread. The response takes over its request's
     /// reservation, and is charged to the quota.
-    pub(in crate::network) fn permits_for_answer(
+    pub(crate) fn permits_for_answer(
         &mut self,
         kind: RequestKind,
         bytes: usize,

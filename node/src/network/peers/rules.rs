@@ -1,6 +1,6 @@
 //! The rule sets that nodes list in identify (`SPEC.md` N-25, U-4).
 
-use super::Bucket;
+use crate::network::Bucket;
 use dashmap::DashMap;
 use libp2p::{PeerId, StreamProtocol};
 use std::time::Instant;

@@ -49,6 +49,7 @@ impl Dispensability {
     }
 }
 
+type Eviction = (Dispensability, PeerId);
 type Crowds = HashMap<Option<IpAddr>, usize>;
 
 fn crowds<'a>(peers: impl Iterator<Item = (&'a PeerId, &'a Peer)>) -> Crowds {
@@ -148,7 +149,7 @@ impl InboundSlots {
         let applicants = visitors(peers).filter(|(_, peer)| peer.is_member() && peer.role == Role::Stranger);
         let best = applicants.map(|(id, peer)| (Dispensability::of(peer, &crowds, now), peer.connected, *id)).min();
         let visit = Slot::Temporary { until: now + VISIT };
-        match (best, self.most_dispensable(peers, subscribers, &crowds, now)) {
+        match (best, victim(peers, subscribers, self.capacity.div_ceil(2), &crowds, now)) {
             (_, Some((_, evicted))) if taken > self.capacity => assign(peers, &evicted, visit),
             (Some((.., admitted)), _) if taken < self.capacity => assign(peers, &admitted, Slot::Held),
             (Some((mut newcomer, _, admitted)), Some((holder, evicted))) => {
@@ -166,24 +167,18 @@ impl InboundSlots {
         }
         true
     }
+}
 
-    /// Returns the first peer to evict. The older half of the slots is safe for peers that behave.
-    fn most_dispensable(
-        &self,
-        peers: &Peers,
-        subscribers: &Subscribers,
-        crowds: &Crowds,
-        now: Instant,
-    ) -> Option<(Dispensability, PeerId)> {
-        let mut holders: Vec<_> = holders(peers).collect();
-        holders.sort_unstable_by_key(|(id, peer)| (peer.connected, **id));
-        let exposed = holders.into_iter().enumerate().filter_map(|(seniority, (id, peer))| {
-            let reasons = Dispensability::of(peer, crowds, now);
-            let is_safe = seniority < self.capacity.div_ceil(2) && !reasons.is_unidentified && reasons.penalty == 0;
-            // Among equals, keep peers that get their votes from this node. Break remaining ties randomly: if the newest
-            // went, all full nodes would evict the same peer.
-            (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.lot, *id))
-        });
-        exposed.max().map(|(reasons, .., id)| (reasons, id))
-    }
+/// Returns the first peer to evict. The `safe` oldest ones stay if they behave.
+fn victim(peers: &Peers, subscribers: &Subscribers, safe: usize, crowds: &Crowds, now: Instant) -> Option<Eviction> {
+    let mut holders: Vec<_> = holders(peers).collect();
+    holders.sort_unstable_by_key(|(id, peer)| (peer.connected, **id));
+    let exposed = holders.into_iter().enumerate().filter_map(|(seniority, (id, peer))| {
+        let reasons = Dispensability::of(peer, crowds, now);
+        let is_safe = seniority < safe && !reasons.is_unidentified && reasons.penalty == 0;
+        // Among equals, keep peers that get their votes from this node. Break remaining ties randomly: if the newest
+        // went, all full nodes would evict the same peer.
+        (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.lot, *id))
+    });
+    exposed.max().map(|(reasons, .., id)| (reasons, id))
 }

@@ -73,6 +73,8 @@ pub(super) struct Situation<'a> {
     /// The upstreams that the driver counts as sources.
     pub(super) sources: &'a [PeerId],
     pub(super) subscribers: &'a Subscribers,
+    /// The hops of its nearest path.
+    pub(super) nearest_path: Option<u8>,
     pub(super) height: u64,
     /// Time without votes after which an upstream is silent.
     pub(super) patience: Duration,
@@ -174,8 +176,7 @@ impl Upstreams {
             return;
         }
         let [first, second] = self.list.as_slice() else { return };
-        let nearest = peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min();
-        let ranked = |(id, other)| Some((rank(peers.get(&id)?, peers.get(&other), nearest, own), id, other));
+        let ranked = |(id, other)| Some((rank(peers.get(&id)?, peers.get(&other), own), id, other));
         let pairs = [(first.peer, second.peer), (second.peer, first.peer)];
         let Some((worst, id, other)) = pairs.into_iter().filter_map(ranked).max() else { return };
         let is_replaced = match self.best(peers, Some(other), own) {
@@ -203,11 +204,10 @@ impl Upstreams {
     /// Returns the best peer that is no upstream yet, to serve beside `other`.
     fn best(&self, peers: &Peers, other: Option<PeerId>, own: &Situation<'_>) -> Option<(Rank, PeerId)> {
         let other = other.and_then(|id| peers.get(&id));
-        let nearest = peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min();
         let is_choosy = self.is_choosy(peers, own);
         let is_fit = |peer: &Peer| peer.is_lasting() && (peer.hops.is_some() || !is_choosy);
         let free = peers.iter().filter(|(id, peer)| is_fit(peer) && !self.contains(id));
-        let (rank, _, id) = free.map(|(id, peer)| (rank(peer, other, nearest, own), peer.lot, *id)).min()?;
+        let (rank, _, id) = free.map(|(id, peer)| (rank(peer, other, own), peer.lot, *id)).min()?;
         Some((rank, id))
     }
 
@@ -243,14 +243,14 @@ impl Upstreams {
     }
 }
 
-/// Ranks a peer as the upstream beside `other`. `nearest` is the hops of the nearest path.
-fn rank(peer: &Peer, other: Option<&Peer>, nearest: Option<u8>, own: &Situation<'_>) -> Rank {
+/// Ranks a peer as the upstream beside `other`.
+fn rank(peer: &Peer, other: Option<&Peer>, own: &Situation<'_>) -> Rank {
     // An earlier release serves every validator, but only 32 followers.
     let is_busy = peer.state.map_or(!own.is_validating, |state| state.offer == Offer::Busy);
     let other_subnet = other.and_then(|other| subnet(&other.address));
     Rank {
         faults: (peer.hops.is_none(), peer.silence.map(|silence| silence.noticed)),
-        is_behind: nearest.is_some_and(|nearest| peer.hops > Some(nearest + 1)),
+        is_behind: own.nearest_path.is_some_and(|nearest| peer.hops > Some(nearest + 1)),
         is_uninvited: peer.is_uninvited(),
         is_related: !own.is_validating && other_subnet.is_some() && other_subnet == subnet(&peer.address),
         cost: peer.hops.unwrap_or(HOPS_MAX) + if is_busy { BUSY_HOPS } else { 0 },

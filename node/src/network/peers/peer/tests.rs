@@ -107,3 +107,16 @@ fn a_relayed_peer_has_the_address_of_a_circuit_that_is_open_n_39() {
     peer.remove_link(ConnectionId::new_unchecked(1));
     assert_eq!(peer.address, circuit(2));
 }
+
+#[test]
+fn a_peer_has_few_connections_and_none_is_made_while_networking_is_disabled_n_19() {
+    let Fixture { mut manager, id, start, .. } = Fixture::new();
+    assert!(!manager.has_room_for(&PeerId::random()));
+    manager.set_active(true, start);
+    let endpoint = ConnectedPoint::Listener { local_addr: Multiaddr::empty(), send_back_addr: Multiaddr::empty() };
+    for link in 2..=crate::bounds::CONNECTIONS_PER_PEER_MAX {
+        assert!(manager.has_room_for(&id));
+        manager.on_connected(id, ConnectionId::new_unchecked(link), &endpoint, start);
+    }
+    assert!(!manager.has_room_for(&id) && manager.has_room_for(&PeerId::random()));
+}
