@@ -99,13 +99,17 @@ impl GapDetector {
             return;
         }
         self.checked = beat;
+        let had_sources: Vec<PeerId> = self.sources.keys().filter_map(|(tag, _)| self.peers.peer(*tag)).collect();
         let is_unbroken = self.renew_sources(now, engine.chain_state(), engine.has_gap());
         self.publish_sources(now);
         if self.is_needed_for_finality(engine) {
             (self.obstacle, self.cause, self.level_at) = (None, None, now);
             return self.set_hearing(now, engine, true);
         }
-        let event = interruption.or((!is_unbroken).then_some(GapCause::LostVotes));
+        let position = self.directory.view().swarm.position.load_full();
+        let has_frozen = had_sources.iter().any(|peer| position.frozen.contains(peer));
+        let loss = if has_frozen { GapCause::Silence } else { GapCause::LostVotes };
+        let event = interruption.or((!is_unbroken).then_some(loss));
         self.obstacle = self.obstacle(now, engine.chain_state(), peer_heights);
         if let Some(cause) = event.or(self.obstacle) {
             self.cause.get_or_insert(cause);

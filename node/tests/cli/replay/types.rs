@@ -26,7 +26,7 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "getmempoolentry" => parse::<api::PoolEntry>,
         "getmempoolinfo" => parse::<api::PoolInfo>,
         "getnetworkinfo" => parse::<api::NetworkInfo>,
-        "getpeerinfo" => parse::<Vec<api::Peer>>,
+        "getpeerinfo" => parse::<Vec<api::ListedPeer>>,
         "getrawmempool" => parse::<api::Pool>,
         "getrawtransaction" => parse::<api::RawTransaction>,
         "getreceipt" => parse::<api::Receipt>,
