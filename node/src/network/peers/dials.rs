@@ -2,7 +2,7 @@
 
 use super::peer::{Departure, Peer, Proof, Role, Slot};
 use super::{Action, PeerManager, dial_errors};
-use crate::bounds::{DIALS_MAX, VISIT_MS};
+use crate::bounds::{DIALS_MAX, PEERS_WANTED, VISIT_MS};
 use crate::network::address_book::{Dial, KnownPeer, Target, split_peer};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
@@ -111,6 +111,7 @@ impl PeerManager {
         let chance = self.rng.random();
         let departure = if self.is_active { gone.departure(now) } else { Departure::Lost };
         self.book.stayed(&id, is_short);
+        self.seeking.lost.retain(|other| *other != id);
         if departure == Departure::HungUp {
             let reason =
                 "the node there hangs up; it may be full, or accept only its reserved peers, or have banned this node";
@@ -135,7 +136,12 @@ impl PeerManager {
             }
             Departure::HungUp if is_needy || self.is_reserved(&id) => self.book.failed(&target, false, now, chance),
             Departure::HungUp | Departure::Dismissed => self.book.refused(id, is_needy, now, chance),
-            Departure::Lost => self.book.lost(id, now, chance),
+            Departure::Lost if gone.is_uninvited() => self.book.lost(id, now, chance),
+            Departure::Lost => {
+                self.seeking.lost.insert(0, id);
+                self.seeking.lost.truncate(PEERS_WANTED);
+                self.book.lost(id, now, chance);
+            }
             Departure::Unusable => self.book.failed(&target, false, now, chance),
         }
         self.release_if_replaceable(&id);

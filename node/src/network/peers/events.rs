@@ -103,7 +103,7 @@ impl PeerManager {
             _ if peer.inbound => {}
             _ => {
                 self.seeking.searches.reset();
-                // The wait begins now, and is lifted if the peer turns out to be the missing path.
+                // The wait begins now, and is lifted if the node turns out to have enough paths.
                 if is_fruitless {
                     self.seeking.answers.begin(now, self.rng.random());
                 }

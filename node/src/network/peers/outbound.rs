@@ -38,6 +38,8 @@ pub(super) struct Seeking {
     pub(super) refusals: Backoff,
     /// The rounds of a needy node's dials that peers have answered. Unanswered dials cost them nothing.
     pub(super) answers: Backoff,
+    /// The peers that this node has lost since it last had enough paths, latest first. They are exempt from that wait.
+    pub(super) lost: Vec<PeerId>,
     anchored_at: Option<Instant>,
     replace_at: Option<Instant>,
 }
@@ -47,6 +49,7 @@ impl Seeking {
         searches: Backoff::new(1_000, 60_000),
         refusals: Backoff::new(10_000, 60_000),
         answers: Backoff::new(DIAL_FIRST_MS, DIAL_MAX_MS),
+        lost: Vec::new(),
         anchored_at: None,
         replace_at: None,
     };
@@ -66,6 +69,7 @@ impl PeerManager {
         let is_content = !is_needy && !self.extras.handles.reception.lacks_blocks();
         if is_content {
             self.seeking.answers.reset();
+            self.seeking.lost.clear();
         }
         let is_urgent = is_needy && self.seeking.answers.is_over(now);
         // A follower of many validators counts only two of them, so that the crowd carries itself. A sentry carries circuits.
@@ -82,7 +86,7 @@ impl PeerManager {
         let fixed = self.book.bootstrap_peers().filter(|_| !self.config.discovery);
         let added = self.book.added().map(|(peer, _)| peer);
         let pinned: HashSet<PeerId> = added.chain(self.extras.reserved.iter().copied()).chain(fixed).collect();
-        pinned.iter().for_each(|peer| self.try_peer(*peer, true, now));
+        pinned.iter().chain(&self.seeking.lost.clone()).for_each(|peer| self.try_peer(*peer, true, now));
         if is_urgent || self.seeking.refusals.is_over(now) {
             self.add_paths(room.max(usize::from(is_urgent)), is_urgent, now);
         }

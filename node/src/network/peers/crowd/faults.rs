@@ -79,3 +79,20 @@ fn a_follower_prefers_a_validator_to_a_peer_that_is_behind_it_n_36() {
     assert!(have_votes(&world, &[far]) && world.nodes[follower].manager.peers[&world.id(far)].is_path());
     assert!(world.upstreams(follower).iter().all(|upstream| *upstream < 9));
 }
+
+/// Regression test: its visits to a full seed had made it wait for up to a minute, also for the validator.
+#[test]
+fn a_follower_with_one_path_returns_to_it_at_once_however_long_it_has_sought_another_n_18() {
+    for down_seconds in [1, 7, 200] {
+        let mut world = World::new(25, 1, PUBLIC);
+        let seed = arrive(&mut world, 1, Kind { places: 0, ..PUBLIC }, &[0])[0];
+        let follower = world.add(AT_HOME, &[seed]);
+        world.run(300);
+        assert_eq!(world.lasting(follower), [0].into());
+        world.stop(0);
+        world.run(down_seconds);
+        world.start(0);
+        world.run(8);
+        assert!(have_votes(&world, &[follower]), "after {down_seconds} s");
+    }
+}
