@@ -56,7 +56,7 @@ enum Route {
 struct Rank {
     /// Whether it has no route, and when it was silent: the signs that it would relay nothing.
     faults: (bool, Option<Instant>),
-    /// Whether it is so far from the validators that its route may lead through this node.
+    /// Whether it is so far from the validators that its route may lead through this node's subscribers.
     is_behind: bool,
     is_uninvited: bool,
     /// Whether it shares a subnet with the other upstream, and so may have the same operator.
@@ -250,7 +250,7 @@ fn rank(peer: &Peer, other: Option<&Peer>, own: &Situation<'_>) -> Rank {
     let other_subnet = other.and_then(|other| subnet(&other.address));
     Rank {
         faults: (peer.hops.is_none(), peer.silence.map(|silence| silence.noticed)),
-        is_behind: own.nearest_path.is_some_and(|nearest| peer.hops > Some(nearest + 1)),
+        is_behind: own.subscribers.count() > 0 && own.nearest_path.is_some_and(|nearest| peer.hops > Some(nearest + 1)),
         is_uninvited: peer.is_uninvited(),
         is_related: !own.is_validating && other_subnet.is_some() && other_subnet == subnet(&peer.address),
         cost: peer.hops.unwrap_or(HOPS_MAX) + if is_busy { BUSY_HOPS } else { 0 },

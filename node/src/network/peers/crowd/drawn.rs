@@ -198,7 +198,7 @@ impl Trial {
                     && peer.silence.is_none()
                     && !manager.upstreams.contains(id)
             });
-            let is_behind = |id| manager.peers[&id].hops > Some(1);
+            let is_behind = |id| manager.subscribers.count() > 0 && manager.peers[&id].hops > Some(1);
             let prefers_worse = has_spare_validator && manager.upstreams.peers().any(is_behind);
             assert!(!prefers_worse, "seed {}: {node} prefers a peer that is behind it", self.seed);
         }
