@@ -57,6 +57,8 @@ fn a_follower_that_restarts_while_its_sentry_is_down_finds_the_other_n_18() {
     let is_relay =
         |peer: &Value| peer["peer_id"] == second.ready["peer_id"] && peer["relay"] == true && peer["hops"] == 1;
     until("the second sentry", || peers(&network, &follower).iter().any(is_relay));
+    let saved = || std::fs::read_to_string(network.path("follower").join("data/peers.json")).unwrap_or_default();
+    until("its entry in the file", || saved().contains(second.ready["peer_id"].as_str().unwrap()));
     follower.stop("-TERM");
 
     let seed = first.address().to_owned();
