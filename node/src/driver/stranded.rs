@@ -108,7 +108,7 @@ impl Stranded {
         self.sent = waiting.iter().filter_map(|payment| Some((payment.txid, payment.sent_at?))).collect();
         let is_backlog = waiting.iter().map(|payment| payment.bytes).sum::<usize>() > BURST_BYTES;
         waiting.retain(|payment| payment.due_at(gained_at, is_backlog).is_some_and(|at| at <= now));
-        // Each payment has over 128 bytes, so the budget never reaches further. Sorting a whole backlog would be slow.
+        // Sorting a whole backlog would be slow. The budget ends at about half this many payments; the rest stay due.
         if waiting.len() > BURST_BYTES / 128 {
             waiting.select_nth_unstable(BURST_BYTES / 128);
             waiting.truncate(BURST_BYTES / 128);

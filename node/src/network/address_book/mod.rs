@@ -72,6 +72,7 @@ struct Known {
     is_wanted: bool,
     /// The weight of the validator that has announced it, as its own node or as its relay. Zero for any other peer.
     weight: u64,
+    /// Whether a validator has announced a circuit through it.
     is_relay: bool,
     /// The last time at which it was a path to the validators.
     worked_at: Option<Instant>,

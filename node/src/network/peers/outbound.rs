@@ -34,11 +34,11 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 pub(super) struct Seeking {
     pub(super) searches: Backoff,
-    /// Where most nodes are full, a node that can wait would otherwise visit them all in a row.
+    /// The wait after a full peer's refusal. It keeps a node that is not needy from visiting all full nodes in a row.
     pub(super) refusals: Backoff,
-    /// The rounds of a needy node's dials that peers have answered. Unanswered dials cost them nothing.
+    /// The wait of a needy node after a dial was answered. Unanswered dials cost peers nothing, and do not count.
     pub(super) answers: Backoff,
-    /// The peers that this node has lost since it last had enough paths, latest first. They are exempt from that wait.
+    /// The peers lost since this node last had enough paths, latest first. Their redials do not wait for `answers`.
     pub(super) lost: Vec<PeerId>,
     anchored_at: Option<Instant>,
     replace_at: Option<Instant>,
