@@ -16,6 +16,8 @@ pub(crate) mod log_filter;
 mod networks;
 mod parse;
 mod ports;
+mod profile;
+mod retention;
 mod settings;
 mod toml_advice;
 mod values;
@@ -32,8 +34,10 @@ pub use load::{Effective, Sources, load, process_environment};
 pub(crate) use networks::public_description;
 pub use networks::{public_genesis, public_network};
 pub use parse::{LogConfig, NodeConfig, RpcConfig, WebConfig, history_beside, parse};
-pub(crate) use parse::{PeerPolicy, PublicRpcConfig, RpcAccess, peer_policy, rpc_access};
+pub(crate) use parse::{PeerPolicy, PublicRpcConfig, RpcAccess, peer_policy, profile, retention, rpc_access};
 pub(crate) use ports::implied_ipv6;
+pub(crate) use profile::Profile;
+pub(crate) use retention::{Retention, SIZE_FORMAT, size_bytes};
 pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,
     ValidatorSection, WebSection,

@@ -5,6 +5,8 @@ use super::addresses::{bootstrap_address, external_address, listen_address, peer
 use super::error::{ConfigError, Fault, Origin, Problem};
 use super::layers::Value;
 use super::load::Effective;
+use super::profile::{CONTACT_FORMAT, NAME_FORMAT, Profile, is_contact, is_name};
+use super::retention::{Retention, SIZE_FORMAT, size_bytes};
 use super::settings::RpcSection;
 use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
 use crate::bounds::{EPOCHS_KEPT_MIN, PEERS_MAX};
@@ -14,6 +16,7 @@ use libp2p::Multiaddr;
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use timecoin_client::text::clean_text;
 use timecoin_protocol::engine::Tuning;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::trust::Checkpoint;
@@ -126,6 +129,8 @@ pub fn parse(effective: &Effective) -> Result<NodeConfig, ConfigError> {
     let mut checker = Checker { effective, problems: Vec::new() };
     let config = checker.node_config();
     checker.peer_policy();
+    checker.retention();
+    checker.profile();
     let public = checker.rpc_access().public.map(|public| public.listen);
     for (key, fault) in super::ports::overlaps(&config, public) {
         checker.fault(key, fault);
@@ -178,7 +183,51 @@ pub(crate) fn rpc_access(effective: &Effective) -> RpcAccess {
     Checker { effective, problems: Vec::new() }.rpc_access()
 }
 
+/// Returns the limit on old blocks in a configuration that [`parse`] accepts, or `None` if all stay.
+pub(crate) fn retention(effective: &Effective) -> Option<Retention> {
+    Checker { effective, problems: Vec::new() }.retention()
+}
+
+/// Returns the validator's name and contact in a configuration that [`parse`] accepts, if it has any.
+pub(crate) fn profile(effective: &Effective) -> Option<Profile> {
+    Checker { effective, problems: Vec::new() }.profile()
+}
+
 impl<'a> Checker<'a> {
+    fn wrong_kind(&mut self, key: &'static str, expected: &'static str, text: &str) {
+        let origin = self.effective.origin(key);
+        self.problems.push(Problem::WrongKind { origin, key, expected, found: format!("{text:?}") });
+    }
+
+    fn retention(&mut self) -> Option<Retention> {
+        let node = &self.effective.settings.node;
+        let Some(text) = self.added_text("node.prune") else {
+            return (node.keep_epochs > 0).then_some(Retention::Epochs(node.keep_epochs));
+        };
+        let bytes = size_bytes(text);
+        if bytes.is_none() {
+            self.wrong_kind("node.prune", SIZE_FORMAT, text);
+        } else if node.archive {
+            self.wrong_kind("node.prune", "empty while node.archive asks for all blocks", text);
+        } else if node.keep_epochs > 0 {
+            self.wrong_kind("node.prune", "empty unless node.keep_epochs is 0, since only one limit can hold", text);
+        }
+        bytes.map(Retention::Bytes)
+    }
+
+    fn profile(&mut self) -> Option<Profile> {
+        let mut part = |key, is_valid: fn(&str) -> bool, expected| {
+            let text = clean_text(self.added_text(key).unwrap_or_default());
+            if !is_valid(text) {
+                self.wrong_kind(key, expected, text);
+            }
+            text.to_owned()
+        };
+        let name = part("validator.name", is_name, NAME_FORMAT);
+        let contact = part("validator.contact", is_contact, CONTACT_FORMAT);
+        Profile { name, contact }.checked()
+    }
+
     /// Returns the text of a key that [`Settings`](super::Settings) lacks, unless it is empty.
     fn added_text(&self, key: &str) -> Option<&'a str> {
         let Value::Text(text) = self.effective.added(key)? else { return None };
@@ -205,12 +254,7 @@ impl<'a> Checker<'a> {
             let single = text.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical().into());
             match single.ok().or_else(|| text.parse().ok()) {
                 Some(range) => ranges.push(range),
-                None => self.problems.push(Problem::WrongKind {
-                    origin: self.effective.origin(key),
-                    key,
-                    expected: "a list of IP addresses or ranges, like 127.0.0.1 or 10.0.0.0/8",
-                    found: format!("{text:?}"),
-                }),
+                None => self.wrong_kind(key, "a list of IP addresses or ranges, like 127.0.0.1 or 10.0.0.0/8", text),
             }
         }
         ranges

@@ -5,6 +5,7 @@ use super::directory::Directory;
 use super::known_peers::{KnownPeer, KnownPeers, Saved};
 use super::own_key::OwnKey;
 use super::pauses::Pauses;
+use super::profiles;
 use crate::bounds::{
     ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
     REDIAL_MAX_MS,
@@ -14,7 +15,7 @@ use crate::network::{Command, GossipId, LocalAddresses, STORED_ANNOUNCEMENT, is_
 use crate::view::{MasternodeEntry, View};
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -53,6 +54,7 @@ pub struct ValidatorDiscovery {
     key: Option<SecretKey>,
     external: Vec<Multiaddr>,
     file: KnownPeers,
+    data_dir: PathBuf,
     announcing: Pauses,
     announced_at: Time,
     own_key: OwnKey,
@@ -100,6 +102,7 @@ impl ValidatorDiscovery {
             key,
             external,
             file: KnownPeers::new(data_dir),
+            data_dir: data_dir.to_owned(),
             announcing: Pauses::new(ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS),
             announced_at: Time(0),
             own_key: OwnKey::default(),
@@ -116,6 +119,10 @@ impl ValidatorDiscovery {
     /// Runs until stopped.
     pub async fn run(mut self, mut events: DiscoveryEvents, stop: CancellationToken) {
         self.dial_known().await;
+        let dir = self.data_dir.clone();
+        if let Ok(saved) = tokio::task::spawn_blocking(move || profiles::read(&dir)).await {
+            self.view.profiles.store(Arc::new(saved));
+        }
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -228,6 +235,15 @@ impl ValidatorDiscovery {
             self.compare_dates();
             crate::status::upgrade::refresh(&self.view, date().millis());
             self.save().await;
+            self.learn_profiles().await;
+        }
+    }
+
+    async fn learn_profiles(&self) {
+        let Some(changed) = profiles::learn(&self.view) else { return };
+        let dir = self.data_dir.clone();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || profiles::write(&dir, &changed)).await {
+            tracing::warn!(%error, "the file of validators' names cannot be written");
         }
     }
 

@@ -5,6 +5,7 @@ mod discovery;
 mod known_peers;
 mod own_key;
 mod pauses;
+mod profiles;
 
 pub use directory::Directory;
 pub use discovery::{DiscoveryEvents, ValidatorDiscovery};

@@ -1,8 +1,10 @@
 //! Gauges read from the view on each scrape.
 
 use super::families::{Families, Family};
+use crate::bounds::EPOCHS_KEPT_MIN;
+use crate::config::Profile;
 use crate::network::{Counters, PeerInfo};
-use crate::status::health::{Margin, Report};
+use crate::status::health::{Margin, Report, first_block};
 use crate::status::quorum::{Heard, name};
 use crate::status::signing;
 use crate::status::validators::{ValidatorStatuses, Vote};
@@ -129,6 +131,20 @@ impl Gauges {
         families.labelled(&Family::new("validator_missing", about), Margin::of(&self.view).missing().map(sample))
     }
 
+    /// Writes the figures by which an archive is known to be in danger of a gap.
+    fn encode_history(&self, families: &mut Families<'_>) -> Result<(), Error> {
+        let seconds = |millis: u64| Duration::from_millis(millis).as_secs_f64();
+        let is_archive = self.view.catch_up.is_archive.load(Ordering::Relaxed);
+        families.gauge(&Family::new("archive", "1 if `node.archive` is set"), Some(u64::from(is_archive)))?;
+        let about = "Time of the block from which on this node has all blocks, in seconds since 1970 UTC";
+        let first = first_block(&self.view).map(|(_, time_ms)| seconds(time_ms));
+        families.gauge(&Family::with_unit("first_block_timestamp", about, Unit::Seconds), first)?;
+        let params = &self.view.genesis.params;
+        let kept_ms = params.block_interval_ms.saturating_mul(params.epoch_blocks).saturating_mul(EPOCHS_KEPT_MIN);
+        let about = "Nominal duration of the 12 epochs whose blocks no node prunes";
+        families.gauge(&Family::with_unit("retention_min", about, Unit::Seconds), Some(seconds(kept_ms)))
+    }
+
     /// Writes the signing state and weight of this node's validator, if it has a key.
     fn encode_own(&self, families: &mut Families<'_>) -> Result<(), Error> {
         let Some(key) = self.view.validator else { return Ok(()) };
@@ -177,6 +193,12 @@ impl Gauges {
     }
 
     fn encode_validators(&self, families: &mut Families<'_>) -> Result<(), Error> {
+        let profiles = self.view.profiles.load();
+        let samples = profiles.iter().map(|(key, Profile { name, contact })| {
+            ([("validator", key.to_string()), ("name", name.clone()), ("contact", contact.clone())], 1_u64)
+        });
+        let about = "1 for each validator whose node has claimed a name or a contact, also while it is offline";
+        families.labelled(&Family::new("validator_info", about), samples)?;
         let about = "Validators that signed conflicting messages, by state: accused or removed";
         let removed = self.view.state.load().offenders.len();
         let offenders = [("accused".to_owned(), self.view.accused.len()), ("removed".to_owned(), removed)];
@@ -233,6 +255,7 @@ impl Collector for Gauges {
         let about = "Damaged stored blocks that are readable again";
         families.counter(&Family::new("mended_blocks", about), self.view.catch_up.repaired_blocks.total())?;
         self.encode_health(&mut families)?;
+        self.encode_history(&mut families)?;
         self.encode_own(&mut families)?;
         self.encode_peers(&mut families)?;
         self.encode_validators(&mut families)?;

@@ -118,6 +118,7 @@ pub(crate) struct SwarmHandles {
     /// Messages of payments that wait to be sent towards the validators again (P-7).
     pub(crate) resent: Arc<std::sync::Mutex<Vec<Vec<u8>>>>,
     pub(crate) greetings: super::gossip::Greetings,
+    pub(crate) profiles: super::PeerProfiles,
 }
 
 /// An error from starting the network.

@@ -87,6 +87,7 @@ pub(crate) use gossip::lone_batch;
 pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub(crate) use gossip::{GossipBytes, STORED_ANNOUNCEMENT};
 pub use names::network_name;
+pub(crate) use peers::PeerProfiles;
 pub use peers::PeerRules;
 pub(crate) use peers::{Listing, PeerControl, PeerError, Position, Sources, full_text};
 pub use permit::{Load, Permit};

@@ -63,7 +63,7 @@ impl Protocols {
             blocked: block_list::Behaviour::default(),
             gossip: gossipsub(config, Channel::Main, extras.handles.gossip_bytes.clone())?,
             votes: gossipsub(config, Channel::Votes, extras.handles.gossip_bytes.clone())?,
-            requests: request_response(config),
+            requests: request_response(config, extras.handles.profiles.protocol()),
             background: OnDemand::new(background),
         })
     }

@@ -4,8 +4,9 @@ use super::files::Purpose;
 use super::wiring::Wiring;
 use super::{Node, NodeOptions, StartError, self_test, start};
 use crate::config::{
-    ConfigError, Description, Effective, Fault, GenesisFile, PeerPolicy, Problem, PublicRpcConfig, RpcAccess,
-    RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, rpc_access,
+    ConfigError, Description, Effective, Fault, GenesisFile, PeerPolicy, Problem, Profile, PublicRpcConfig, Retention,
+    RpcAccess, RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, profile, retention,
+    rpc_access,
 };
 use crate::rpc::{Credentials, Pages, Passwords, PublicOptions, RpcOptions};
 use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
@@ -53,6 +54,9 @@ pub enum NodeError {
 pub struct NodeBuilder {
     pub(super) options: NodeOptions,
     pub(super) watched: Arc<Vec<WatchedValidator>>,
+    /// The limit on old blocks, if it takes the place of `options.keep_epochs`.
+    pub(super) retention: Option<Retention>,
+    pub(super) profile: Option<Profile>,
     pub(super) passwords: Passwords,
     pub(super) public_rpc: Option<PublicOptions>,
     pub(super) keeps_other_peers: bool,
@@ -72,6 +76,8 @@ impl Node {
         NodeBuilder {
             options,
             watched: Arc::default(),
+            retention: None,
+            profile: None,
             passwords: Passwords::default(),
             public_rpc: None,
             keeps_other_peers: false,
@@ -139,6 +145,8 @@ impl NodeBuilder {
             sources: sources.into_iter().filter_map(|(path, purpose)| Some((path?, purpose))).collect(),
             optional_listen,
             peers: peer_policy(effective),
+            retention: retention(effective),
+            profile: profile(effective).filter(|_| options.validator_key.is_some()),
             public_peers: network.bootstrap,
             faucet,
             wallet,

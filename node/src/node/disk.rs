@@ -1,14 +1,17 @@
 //! Watches the disks: reports one that hangs or takes no files, and stops the node before one is full.
 
 use crate::bounds::{DISK_CHECK_INTERVAL_MS, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
+use crate::config::Retention;
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
-use crate::store::StoreError;
+use crate::store::{Maintenance, StoreError, fullest_disk};
 use crate::view::{DiskRead, View};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use timecoin_protocol::genesis::Genesis;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -37,9 +40,26 @@ pub(super) fn check(paths: &[WrittenPath]) -> Result<(), StoreError> {
     paths.iter().try_for_each(|written| look(written, free_bytes(written.path())).map(drop))
 }
 
+/// Prunes a stopped node that has a budget, if a disk with its data is too full for a start (D-24).
+pub(super) fn prune_full(dir: &Path, genesis: &Genesis, retention: Option<Retention>) {
+    let Some(budget @ Retention::Bytes(_)) = retention else { return };
+    let is_full = fullest_disk(dir).is_some_and(|(free_bytes, _)| DiskSpace::of(free_bytes) == DiskSpace::Exhausted);
+    if is_full && let Err(error) = Maintenance::of(dir, None).and_then(|files| files.prune_within(genesis, budget)) {
+        tracing::warn!(%error, "the disk is full, and old blocks were not removed");
+    }
+}
+
 /// Checks the disk of `written` periodically. Tells `view` while it hangs, and reports a failure when
-/// it is nearly full, so that the node stops cleanly.
-pub(super) async fn watch(written: WrittenPath, view: Arc<View>, failure: Failure, stop: CancellationToken) {
+/// it is nearly full, so that the node stops cleanly. A node with a budget prunes first.
+pub(super) async fn watch(
+    written: WrittenPath,
+    retention: Option<Retention>,
+    view: Arc<View>,
+    failure: Failure,
+    stop: CancellationToken,
+) {
+    let can_prune = matches!((&written, retention), (WrittenPath::Data(_), Some(Retention::Bytes(_))));
+    let was_exhausted = AtomicBool::new(false);
     let shown = std::path::absolute(written.path()).unwrap_or_else(|_| written.path().to_owned());
     // A probe that hangs must not keep the databases open.
     let watcher = Arc::downgrade(&view);
@@ -57,6 +77,17 @@ pub(super) async fn watch(written: WrittenPath, view: Arc<View>, failure: Failur
             if view.chain.files().is_some_and(|files| files.is_lost()) {
                 // The node stops by itself. Hurrying it would destroy what it has not saved yet (D-32).
                 return look(&written, free_bytes).or(Ok(DiskSpace::Low));
+            }
+            if can_prune {
+                let space = DiskSpace::of(free_bytes.unwrap_or(u64::MAX));
+                if space != DiskSpace::Enough {
+                    view.disks.space_wanted.notify_one();
+                }
+                // Another program can fill a disk between two checks, so pruning gets one interval to help.
+                let is_exhausted = space == DiskSpace::Exhausted;
+                if !was_exhausted.swap(is_exhausted, Ordering::Relaxed) && is_exhausted {
+                    return Ok(DiskSpace::Low);
+                }
             }
         }
         look(&written, free_bytes)
@@ -171,7 +202,7 @@ mod tests {
     use super::*;
     use crate::bounds::{DISK_FREE_BYTES_MIN, DISK_FREE_BYTES_WARNED};
     use crate::exit::Exit;
-    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::sync::atomic::AtomicU64;
 
     #[test]
     fn a_node_is_warned_before_it_stops() {

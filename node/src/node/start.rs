@@ -6,6 +6,7 @@ use super::workers::Workers;
 use super::{Node, NodeBuilder, NodeOptions, Running, StartError, disk, first_start, self_test, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
+use crate::config::Retention;
 use crate::driver::blocks::BlockServer;
 use crate::driver::consensus::{Consensus, TurnError};
 use crate::driver::effects::{Callers, EffectHandler};
@@ -23,7 +24,7 @@ use crate::store::{
 };
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
-use crate::sync::keep::keep;
+use crate::sync::keep::keep_within;
 use crate::sync::repair::BlockRepairer;
 use crate::verify::cache::CheckedSignatures;
 use crate::verify::seen::SeenVotes;
@@ -48,6 +49,7 @@ const UNDO_GRACE: Duration = Duration::from_secs(10);
 /// State shared by all components.
 struct Core {
     options: NodeOptions,
+    retention: Option<Retention>,
     clock: Clock,
     failure: Failure,
     view: Arc<View>,
@@ -73,7 +75,9 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let clock = Clock::start();
     let has_own_swarm = port.is_none();
     let check = move || first_start::check(&builder, has_own_swarm, clock.now().millis()).map(|()| builder);
-    let NodeBuilder { mut options, watched, passwords, public_rpc, mut sources, .. } = blocking(check).await?;
+    let NodeBuilder { mut options, watched, passwords, public_rpc, mut sources, retention, .. } =
+        blocking(check).await?;
+    let retention = retention.or(options.keep_epochs.map(Retention::Epochs));
     // The directory from which the node was started may move.
     for path in [&mut options.data_dir, &mut options.history_file]
         .into_iter()
@@ -85,7 +89,7 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let config_file = config_file.map(|(path, _)| path.canonicalize().unwrap_or_default());
     let identity = metrics::identity(options.node_key.public().to_peer_id(), &config_file.clone().unwrap_or_default());
     let (consensus, chain) = tokio::select! {
-        opened = open(&options, clock.now()) => opened?,
+        opened = open(&options, retention, clock.now()) => opened?,
         never = metrics::serve_starting(options.metrics, identity) => match never {},
     };
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
@@ -121,6 +125,7 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
         },
         fetched: CancellationToken::new(),
         options,
+        retention,
         clock,
         view,
     };
@@ -176,7 +181,11 @@ async fn listen(Wiring { config, extras, .. }: Wiring) -> Result<(Host, Registry
 }
 
 /// Opens storage and restores consensus on a blocking thread.
-async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainReader>), StartError> {
+async fn open(
+    options: &NodeOptions,
+    retention: Option<Retention>,
+    now: Time,
+) -> Result<(Consensus, Arc<ChainReader>), StartError> {
     let history =
         options.validator_key.as_ref().map(|key| HistoryAt { path: options.history_file.clone(), key: key.public() });
     let mut config = Config {
@@ -191,6 +200,7 @@ async fn open(options: &NodeOptions, now: Time) -> Result<(Consensus, Arc<ChainR
     blocking(move || {
         disk::check(&written_paths).or_else(|_| {
             remove_unfinished(&dir)?;
+            disk::prune_full(&dir, &config.genesis, retention);
             disk::check(&written_paths)
         })?;
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
@@ -279,7 +289,13 @@ impl Core {
         });
         self.start_snapshots(snapshots, commands.clone());
         for path in written_paths(&self.options) {
-            let watch = disk::watch(path, Arc::clone(&self.view), self.failure.clone(), self.running.stop.clone());
+            let watch = disk::watch(
+                path,
+                self.retention,
+                Arc::clone(&self.view),
+                self.failure.clone(),
+                self.running.stop.clone(),
+            );
             self.spawn("the disk monitor", watch);
         }
         let discovery = ValidatorDiscovery::new(
@@ -324,14 +340,10 @@ impl Core {
     /// Starts the tasks that write and fetch snapshots, and fetch damaged blocks.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
-        self.spawn("the snapshot writer", keep(Arc::clone(&self.view), self.options.keep_epochs, stop.clone()));
+        self.spawn("the snapshot writer", keep_within(Arc::clone(&self.view), self.retention, stop.clone()));
         let repairer = BlockRepairer { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
         self.spawn("the block repairer", repairer.run(stop.clone()));
         if self.options.archive {
-            let first = self.view.chain.first_block();
-            if first.0 > 1 {
-                tracing::warn!(%first, "node.archive does not fetch the earlier blocks that this node lacks; to have them, sync a new data directory from an archive peer");
-            }
             return;
         }
         self.view.prefers_snapshot.store(self.view.chain.is_new(), Ordering::Relaxed);

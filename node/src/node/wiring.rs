@@ -2,7 +2,7 @@
 
 use super::NodeBuilder;
 use crate::config::{Description, GenesisFile, PeerPolicy};
-use crate::network::{Extras, NetworkConfig, split_peer};
+use crate::network::{Extras, NetworkConfig, PeerProfiles, SwarmHandles, split_peer};
 use crate::view::{Invitation, View};
 use libp2p::PeerId;
 use std::collections::HashSet;
@@ -53,6 +53,7 @@ impl Wiring {
             reserved,
             is_reserved_only,
             block_interval: std::time::Duration::from_millis(options.genesis.params.block_interval_ms),
+            handles: SwarmHandles { profiles: PeerProfiles::new(builder.profile.clone()), ..SwarmHandles::default() },
             ..Extras::default()
         };
         let wallet = description.wallet.clone().map(OnceLock::from).unwrap_or_default();

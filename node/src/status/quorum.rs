@@ -2,9 +2,10 @@
 
 use crate::bounds::ANNOUNCEMENT_FRESH_MS;
 use crate::clock::{date, date_text, span_text};
-use crate::config::WatchedValidator;
+use crate::config::{Profile, WatchedValidator};
 use crate::view::{View, real_weight};
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::keys::PublicKey;
@@ -145,16 +146,45 @@ pub(crate) fn is_cut_off(view: &View) -> bool {
 pub(crate) fn name(watched: &[WatchedValidator], key: &PublicKey) -> String {
     match watched.iter().find(|validator| validator.key == *key) {
         Some(validator) => validator.name.clone(),
-        None => key.to_string().chars().take(12).collect(),
+        None => key_and_profile(key, None),
     }
 }
 
-/// Returns the [`name`] of each key. Long lists are cut.
-pub(crate) fn names(watched: &[WatchedValidator], keys: &[PublicKey]) -> String {
-    let names = keys.iter().take(NAMES_MAX).map(|key| name(watched, key)).collect::<Vec<String>>().join(", ");
-    match keys.len().saturating_sub(NAMES_MAX) {
-        0 => names,
-        more => format!("{names} and {more} more"),
+/// Returns the start of a key, and then the profile that its node claims.
+pub(crate) fn key_and_profile(key: &PublicKey, profile: Option<&Profile>) -> String {
+    let start: String = key.to_string().chars().take(12).collect();
+    match profile {
+        Some(profile) => format!("{start} {profile}"),
+        None => start,
+    }
+}
+
+/// Joins the names of validators. Long lists are cut.
+pub(crate) fn list(mut names: Vec<String>) -> String {
+    let more = names.split_off(names.len().min(NAMES_MAX)).len();
+    if more == 0 { names.join(", ") } else { format!("{} and {more} more", names.join(", ")) }
+}
+
+/// The names of validators in messages.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Names {
+    /// The operator's own names. They need no key beside them, and take the place of a claim.
+    pub(crate) watched: Arc<Vec<WatchedValidator>>,
+    pub(crate) claimed: Arc<BTreeMap<PublicKey, Profile>>,
+}
+
+impl Names {
+    pub(crate) fn of(view: &View) -> Self {
+        Self { watched: view.watched.load_full(), claimed: view.profiles.load_full() }
+    }
+
+    /// Names each of the keys.
+    pub(crate) fn list(&self, keys: &[PublicKey]) -> String {
+        let one = |key: &PublicKey| match self.watched.iter().find(|validator| validator.key == *key) {
+            Some(validator) => validator.name.clone(),
+            None => key_and_profile(key, self.claimed.get(key)),
+        };
+        list(keys.iter().map(one).collect())
     }
 }
 
@@ -164,10 +194,10 @@ pub(crate) fn launch(view: &View, heard: &Heard) -> Option<String> {
     let wait_ms = state.time_ms.checked_sub(date().millis()).filter(|_| state.height.0 == 0)?;
     let keys = state.validators.members().iter().map(|member| member.key);
     let present: Vec<PublicKey> = keys.filter(|key| !heard.missing.contains(key)).collect();
-    let watched = view.watched.load();
+    let names = Names::of(view);
     let list = |label: &str, keys: &[PublicKey]| match keys {
         [] => String::new(),
-        _ => format!("; {label}: {}", names(&watched, keys)),
+        _ => format!("; {label}: {}", names.list(keys)),
     };
     Some(format!(
         "the network starts in {}, on {}; {} of {} validators are there, with {} % of the voting weight{}{}",

@@ -47,6 +47,7 @@
 
 mod block_repair;
 mod blocks;
+mod budget;
 mod database;
 mod directory;
 mod disks;

@@ -1,6 +1,7 @@
 //! Committed state for RPC and peers.
 
 use super::blocks::{BlockStore, Heights, damage};
+use super::budget::Budget;
 use super::directory::DirectoryLock;
 use super::ledger::overlay::Overlay;
 use super::ledger::published::Published;
@@ -233,6 +234,13 @@ impl ChainReader {
         StoreFile::Ledger.read(|| self.ledger().base().first_block_ms())
     }
 
+    /// Returns the height from which on all blocks are kept, and its date in milliseconds. That of the network's start
+    /// stands for block 1.
+    pub(crate) fn dated_first_block(&self, genesis: &Genesis) -> Result<(Height, u64), StoreError> {
+        let first_ms = StoreFile::Ledger.read(|| self.ledger().base().first_block_ms())?;
+        Ok((self.first_block(), first_ms.unwrap_or(genesis.time_ms)))
+    }
+
     /// Returns the ledger after the block at `height`, unless it is too far back.
     pub(super) fn ledger_at(&self, height: Height) -> Option<Overlay> {
         self.ledger().at(height)
@@ -275,6 +283,16 @@ impl ChainReader {
     /// Storage failed.
     pub(super) fn prune(&self, first: Height, genesis: &Genesis, stopped: &AtomicBool) -> Result<(), StoreError> {
         prune::prune(&self.published, &self.blocks, first, genesis, stopped)
+    }
+
+    /// Removes the oldest blocks until the rest fits `budget` (D-24).
+    pub(super) fn prune_to(
+        &self,
+        budget: &Budget<'_>,
+        genesis: &Genesis,
+        stopped: &AtomicBool,
+    ) -> Result<(), StoreError> {
+        budget.enforce(&self.published, &self.blocks, genesis, stopped)
     }
 
     /// Returns the data directory, if there is one.

@@ -1,5 +1,6 @@
 //! Writes snapshots for nodes that join, removes old blocks, and completes the index of memos.
 
+use crate::config::Retention;
 use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::{KeptSnapshots, SnapshotError};
 use crate::view::{View, ViewEvent};
@@ -19,8 +20,13 @@ const ON_DEMAND_PAUSE: Duration = Duration::from_secs(10);
 /// the start. Indexes the memos of old blocks at the same times. A node that lacks old blocks and has no
 /// snapshot also writes one when a peer asks. Runs until stopped.
 pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
+    keep_within(view, keep_epochs.map(Retention::Epochs), stop).await;
+}
+
+/// Like [`keep`], with any limit on old blocks. Also prunes when the disk monitor asks for space.
+pub(crate) async fn keep_within(view: Arc<View>, retention: Option<Retention>, stop: CancellationToken) {
     let mut subscription = view.subscribe_blocks();
-    let prune = move |view: &View| match keep_epochs.map(|epochs| view.snapshots.prune(epochs)) {
+    let prune = move |view: &View| match retention.map(|limit| view.snapshots.prune_within(limit, view.chain.dir())) {
         Some(Ok(())) => tracing::debug!(first = %view.chain.first_block(), "old blocks were removed"),
         Some(Err(_)) if view.snapshots.stopped.load(Ordering::Relaxed) => {} // the stop has ended all writes
         Some(Err(error)) => tracing::warn!(%error, "old blocks were not removed"),
@@ -45,6 +51,10 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
                 }
                 continue;
             }
+            () = view.disks.space_wanted.notified() => {
+                in_background(&view, prune).await;
+                continue;
+            }
         };
         let snapshot = match item {
             // No peer fetches a snapshot from a node that is catching up.
@@ -57,7 +67,7 @@ pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationT
             Err(RecvError::Lagged(_)) => None, // a due block may be among the missed ones
             Err(RecvError::Closed) => return,
         };
-        if snapshot.is_some() || keep_epochs.is_some() {
+        if snapshot.is_some() || retention.is_some() {
             let stopped = stop.clone();
             in_background(&view, move |view| {
                 snapshot.into_iter().for_each(|height| write_snapshot(view, height));

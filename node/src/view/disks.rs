@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use timecoin_protocol::validator::Height;
+use tokio::sync::Notify;
 
 /// Time that health checks and metrics wait for a read, in milliseconds. Then they use the previous result.
 const DISK_READ_WAIT_MS_MAX: u64 = 1_000;
@@ -18,6 +20,8 @@ pub(crate) struct DataRead {
     pub(crate) error: Option<String>,
     /// The free bytes on its fullest disk, and a path on that disk.
     pub(crate) fullest: Option<(u64, PathBuf)>,
+    /// The height from which on all blocks are kept, and its date in milliseconds.
+    pub(crate) first_block: Option<(Height, u64)>,
 }
 
 /// The disks of the data directory and the vote history.
@@ -30,6 +34,8 @@ pub(crate) struct Disks {
     pub(crate) history_free_bytes: ArcSwapOption<u64>,
     /// Paths beside which no file can be created, each with the cause and the remedy.
     pub(crate) unwritable: DashMap<PathBuf, String>,
+    /// Tells the snapshot writer, which also prunes, that a disk with data is low.
+    pub(crate) space_wanted: Notify,
     /// Warnings about keys and other files that the next start would miss.
     pub(crate) missing_files: ArcSwap<Vec<String>>,
 }

@@ -78,12 +78,13 @@ pub(crate) use weights::{real_total, real_weight};
 
 use crate::bounds::EVENTS_MAX;
 use crate::clock::Clock;
-use crate::config::WatchedValidator;
+use crate::config::{Profile, WatchedValidator};
 use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
 use crate::store::{ChainReader, KeptSnapshots, Pressure, StoreError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
 use libp2p::{Multiaddr, PeerId};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -180,6 +181,8 @@ pub struct View {
     // Written by validator discovery and its directory (`masternodes/`).
     /// Validators' nodes.
     pub masternodes: DashMap<PublicKey, MasternodeEntry>,
+    /// The names and contacts that validators claim, also while they are offline.
+    pub(crate) profiles: ArcSwap<BTreeMap<PublicKey, Profile>>,
     /// The last announcement that another node has signed with this node's validator key, and its arrival.
     pub(crate) key_elsewhere: ArcSwapOption<(MasternodeEntry, Instant)>,
     /// Number of times that this node has lost its last peer.
@@ -257,6 +260,7 @@ impl View {
             catch_up: SyncProgress::default(),
             own_votes: omissions::OwnVotes::default(),
             swarm: SwarmHandles::default(),
+            profiles: ArcSwap::default(),
             fetching: ArcSwapOption::empty(),
             prefers_snapshot: AtomicBool::new(false),
             arrival: ArcSwap::from_pointee(Arrival { at: Instant::now(), made_after: None, is_since_start: false }),

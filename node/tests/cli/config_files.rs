@@ -177,6 +177,15 @@ fn blocks_that_others_need_or_the_node_fetches_are_not_removed() {
     assert!(said.contains("node.keep_epochs: 11 is too few: other nodes need the last 12 epochs"), "{said}");
     let said = problems("[node]\narchive = true\nkeep_epochs = 12\n");
     assert!(said.contains("node.keep_epochs: node.archive asks for all blocks"), "{said}");
+    for (lines, cause) in [
+        ("[node]\nprune = \"5000\"", "node.prune must be a size with a unit"),
+        ("[node]\nprune = \"5GB\"\narchive = true", "node.prune must be empty while node.archive"),
+        ("[node]\nprune = \"5GB\"\nkeep_epochs = 12", "node.prune must be empty unless node.keep_epochs is 0"),
+        ("[validator]\nname = \"a\\u001b[2J\"", "validator.name must be one line of at most 64 bytes"),
+    ] {
+        let said = problems(lines);
+        assert!(said.contains(cause) && !said.contains('\u{1b}'), "{said}");
+    }
     let (_directory, sources) = file_with("[node]\nkeep_epochs = 12\n");
     assert_eq!(parse(&load(&sources).unwrap()).unwrap().keep_epochs, Some(12));
 }

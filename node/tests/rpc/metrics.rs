@@ -242,6 +242,7 @@ async fn the_verbose_report_has_a_line_for_each_check() {
         "[+] clock",
         "[+] margin",
         "[+] signing",
+        "[+] history",
     ];
     assert_eq!(marks, expected);
     assert_eq!(report.status, 503);

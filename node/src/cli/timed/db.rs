@@ -7,7 +7,7 @@ use crate::cli::output::{BAD, GOOD, Output, styled, table};
 use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::role;
-use crate::config::{NodeConfig, read_genesis};
+use crate::config::{NodeConfig, Retention, read_genesis};
 use crate::exit::Exit;
 use crate::store::{
     Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER, Statistics,
@@ -62,7 +62,7 @@ pub struct BackupArgs {
 pub struct Prune {
     #[command(flatten)]
     files: FileFlags,
-    /// Number of epochs whose blocks stay, at least 12 [default: node.keep_epochs]
+    /// Number of epochs whose blocks stay, at least 12 [default: as node.keep_epochs or node.prune says]
     #[arg(long, value_name = "EPOCHS", value_parser = clap::value_parser!(u64).range(EPOCHS_KEPT_MIN..))]
     keep_epochs: Option<u64>,
 }
@@ -325,13 +325,20 @@ fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
 
 fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
     let (config, maintenance) = open(&arguments.files)?;
-    let epochs = arguments.keep_epochs.or(config.keep_epochs).ok_or(Misuse::Other(
-        "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
+    let retention =
+        arguments.keep_epochs.map(Retention::Epochs).or(arguments.files.retention()?).ok_or(Misuse::Other(
+            "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
          --keep-epochs 12`, or give a larger number; node.keep_epochs lets the running node do it",
-    ))?;
+        ))?;
     let genesis = read_genesis(&config.genesis)?;
-    output.detail(&format!("removing the blocks from before the last {epochs} epochs"));
-    let removed = maintenance.prune(&genesis, epochs).inspect_err(|error| {
+    let kept = match retention {
+        Retention::Epochs(epochs) => format!("the last {epochs} epochs"),
+        Retention::Bytes(bytes) => {
+            format!("the last {EPOCHS_KEPT_MIN} epochs and further blocks that fit into {}", size(bytes))
+        }
+    };
+    output.detail(&format!("removing the blocks from before {kept}"));
+    let removed = maintenance.prune_within(&genesis, retention).inspect_err(|error| {
         let is_full = fullest_disk(&config.data_dir).is_some_and(|(free_bytes, _)| free_bytes < DISK_FREE_BYTES_MIN);
         if is_full && matches!(error, StoreError::Database { .. }) {
             output.note("the disk is full, and pruning needs a little room: free a few MB, and repeat the command");
@@ -342,7 +349,7 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
         let free = free.map(|free| format!("; {} are free on the disk", size(free))).unwrap_or_default();
         match removed.is_empty() {
             true => format!(
-                "no further block can be removed: the last {epochs} epochs stay, and so do all blocks that a crash has \
+                "no further block can be removed: {kept} stay, and so do all blocks that a crash has \
                  left after the ledger's checkpoint{free}"
             ),
             false => format!("removed {removed}{free}"),

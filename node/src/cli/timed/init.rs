@@ -10,7 +10,9 @@ use crate::cli::devnet::{
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
-use crate::config::{Description, bootstrap_list, public_description};
+use crate::config::{
+    Description, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, public_description, retention, size_bytes,
+};
 use crate::exit::Exit;
 use crate::node::StartError;
 use crate::node::keypair;
@@ -21,6 +23,7 @@ use libp2p::multiaddr::Protocol;
 use serde_json::json;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use timecoin_client::text::clean_text;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 use timecoin_protocol::hash::GenesisHash;
@@ -65,6 +68,12 @@ pub struct InitArgs {
     /// Refuse any network but the one with this hash. Fetching a mainnet requires it.
     #[arg(long, value_name = "HASH", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = genesis_hash)]
     genesis_hash: Option<GenesisHash>,
+    /// Keep as many blocks as fit into this size, such as 5GB, but never fewer than 12 epochs.
+    #[arg(long, value_name = "SIZE", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = size)]
+    prune: Option<String>,
+    /// Fetch and keep all blocks, instead of starting from a snapshot.
+    #[arg(long, help_heading = "One node", conflicts_with_all = ["output", "compose", "prune"])]
+    archive: bool,
     /// Directory for a new development network: genesis, funded addresses, and node-1 to node-N.
     #[arg(long, value_name = "DIR", help_heading = "A new development network")]
     output: Option<PathBuf>,
@@ -129,6 +138,7 @@ impl InitArgs {
         let write_network =
             |directory: &Path| unwritten.map_or(Ok(()), |it| write_genesis(&genesis_file(directory), it));
         if config.exists() {
+            self.check_history_flags(&config)?;
             write_network(directory)?;
         } else {
             // A genesis file that is there already stays as it is.
@@ -138,7 +148,13 @@ impl InitArgs {
                 write_network(directory)?;
                 write_config(
                     directory,
-                    &NodePlan { listen_ip: Ipv4Addr::UNSPECIFIED, port: self.base_port(), bootstrap },
+                    &NodePlan {
+                        listen_ip: Ipv4Addr::UNSPECIFIED,
+                        port: self.base_port(),
+                        bootstrap,
+                        prune: self.prune.clone(),
+                        is_archive: self.archive,
+                    },
                 )
             })?;
         }
@@ -151,6 +167,23 @@ impl InitArgs {
         let trust = fetched.map(|fetched| fetched.trust(self.genesis_hash.is_some()));
         NewNode { config, keys: NodeKeys::read(directory)?, is_created, network, trust }.report(output)?;
         Ok(Exit::Ok)
+    }
+
+    /// Fails if `--prune` or `--archive` asks for something else than an existing configuration, which is never changed.
+    fn check_history_flags(&self, config: &Path) -> Result<(), Failure> {
+        if self.prune.is_none() && !self.archive {
+            return Ok(());
+        }
+        let present = load(&Sources { file: Some(config.to_owned()), ..Sources::default() })?;
+        let line = match &self.prune {
+            Some(size) if retention(&present) != size_bytes(size).map(Retention::Bytes) => format!("prune = {size:?}"),
+            None if !present.settings.node.archive => "archive = true".to_owned(),
+            _ => return Ok(()),
+        };
+        Err(Failure::input(format!(
+            "{} exists already and lacks the line {line}, so nothing was changed; write it under [node] yourself",
+            config.display()
+        )))
     }
 
     /// Returns the network that the flags name, and its source if it was fetched.
@@ -200,7 +233,10 @@ impl InitArgs {
             for (number, port) in (1..).zip(&ports) {
                 let node = node_directory(directory, number);
                 write_genesis(&genesis_file(&node), &devnet.genesis_file())?;
-                write_config(&node, &NodePlan { listen_ip, port: *port, bootstrap: Vec::new() })?;
+                write_config(
+                    &node,
+                    &NodePlan { listen_ip, port: *port, bootstrap: Vec::new(), prune: None, is_archive: false },
+                )?;
             }
             Ok(())
         })?;
@@ -241,6 +277,11 @@ impl InitArgs {
         });
         addresses.collect()
     }
+}
+
+/// Parses the value of `--prune`, and keeps the operator's spelling for the file.
+fn size(text: &str) -> Result<String, String> {
+    size_bytes(text).map(|_| clean_text(text).to_owned()).ok_or_else(|| format!("it must be {SIZE_FORMAT}"))
 }
 
 /// The result of `init --dir`.

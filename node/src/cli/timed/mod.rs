@@ -16,6 +16,7 @@ mod new_directory;
 mod next_step;
 mod progress;
 mod relaunch;
+mod restart_window;
 mod role;
 mod run;
 mod snapshot;

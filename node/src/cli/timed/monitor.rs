@@ -5,8 +5,8 @@ use crate::cli::remedy::completed;
 use crate::metrics::replay::Replay;
 use crate::metrics::{LOG_LINES_DROPPED, watched};
 use crate::query::{duration, percent};
-use crate::status::health::{ledger_warning, margin_warning};
-use crate::status::quorum::{Heard, duplicate_peer_id, launch, names};
+use crate::status::health::{Place, margin_warning, problems};
+use crate::status::quorum::{Heard, Names, launch};
 use crate::status::signing;
 use crate::status::validators::{ValidatorStatuses, Vote};
 use crate::view::{View, ViewEvent};
@@ -37,9 +37,10 @@ struct Monitor {
     had_quorum: Option<bool>,
     /// Number of checks with a quorum since the margin became thin.
     thin_ticks: u64,
-    was_duplicate: bool,
-    /// The first check that may warn of the ledger again. An overloaded node falls behind after each checkpoint.
-    ledger_warning_tick: u64,
+    /// The health conditions that were logged and have lasted since.
+    lasting: Vec<&'static str>,
+    /// For each condition, the first check that may log it again. Some come and go, as `ledger` does with each checkpoint.
+    quiet_until: HashMap<&'static str, u64>,
     /// The missing validators in the last line about the launch.
     missing_at_launch: Option<Vec<PublicKey>>,
     /// Number of checks in a row at which the validator did not sign.
@@ -88,15 +89,7 @@ impl Monitor {
     fn tick(&mut self, view: &View) {
         self.ticks += 1;
         let heard = Heard::of(view);
-        let duplicate = duplicate_peer_id(view);
-        let was_duplicate = std::mem::replace(&mut self.was_duplicate, duplicate.is_some());
-        if let Some(advice) = duplicate.filter(|_| !was_duplicate) {
-            tracing::warn!("{advice}");
-        }
-        if let Some(text) = ledger_warning(view).filter(|_| self.ticks >= self.ledger_warning_tick) {
-            self.ledger_warning_tick = self.ticks + SUMMARY_TICKS;
-            tracing::warn!("{text}");
-        }
+        self.log_problems(view);
         match launch(view, &heard) {
             Some(text) => self.log_launch(&text, &heard),
             None => {
@@ -109,6 +102,20 @@ impl Monitor {
         self.log_watched(view);
         if self.ticks.is_multiple_of(SUMMARY_TICKS) {
             self.log_summary(view, &heard);
+        }
+    }
+
+    /// Logs a health condition when it begins, but at most once a minute.
+    fn log_problems(&mut self, view: &View) {
+        let problems = problems(view, Place::Log);
+        self.lasting.retain(|name| problems.iter().any(|problem| problem.name() == *name));
+        for problem in problems {
+            let quiet_until = self.quiet_until.entry(problem.name()).or_default();
+            if !self.lasting.contains(&problem.name()) && self.ticks >= *quiet_until {
+                *quiet_until = self.ticks + SUMMARY_TICKS;
+                self.lasting.push(problem.name());
+                tracing::warn!("{}", problem.text);
+            }
         }
     }
 
@@ -161,7 +168,7 @@ impl Monitor {
             (Some(false), true) => tracing::info!(heard = share, heard_percent, "quorum restored"),
             (before, false) => tracing::warn!(
                 heard = share,
-                missing = names(&view.watched.load(), &heard.missing),
+                missing = Names::of(view).list(&heard.missing),
                 heard_percent,
                 "{}: payments wait until more than two thirds of the voting weight is online",
                 if before.is_some() { "quorum lost" } else { "no quorum" }

@@ -14,6 +14,10 @@ pub struct NodePlan {
     pub port: u16,
     /// Peers besides those of the genesis file.
     pub bootstrap: Vec<Multiaddr>,
+    /// The value of `node.prune`.
+    pub prune: Option<String>,
+    /// The value of `node.archive`.
+    pub is_archive: bool,
 }
 
 /// Writes `config.toml` into a node's directory.
@@ -22,7 +26,13 @@ pub fn write_config(directory: &Path, plan: &NodePlan) -> Result<(), Failure> {
 }
 
 fn config_text(plan: &NodePlan) -> String {
-    let NodePlan { listen_ip, port, bootstrap } = plan;
+    let NodePlan { listen_ip, port, bootstrap, prune, is_archive } = plan;
+    // Earlier releases refuse a file with `prune`, so it is written only on request.
+    let history = match prune {
+        Some(size) => format!("prune = {}\n", toml::Value::from(size.as_str())),
+        None if *is_archive => "archive = true\n".to_owned(),
+        None => String::new(),
+    };
     let bootstrap = toml::Value::from(bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>());
     // The other services listen on loopback unless the operator changes that.
     let service = |offset: u16| SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port.saturating_add(offset));
@@ -34,6 +44,7 @@ fn config_text(plan: &NodePlan) -> String {
          data_dir = \"data\"\n\
          genesis = \"genesis.toml\"\n\
          key_file = \"node.key\"\n\
+         {history}\
          \n\
          [network]\n\
          # On 0.0.0.0, this pair also listens on IPv6 if the machine has it.\n\
@@ -44,6 +55,9 @@ fn config_text(plan: &NodePlan) -> String {
          [validator]\n\
          # Empty: the node follows and relays, but does not vote.\n\
          key_file = \"validator.key\"\n\
+         # Other operators see these beside your key.\n\
+         #name = \"\"\n\
+         #contact = \"\"\n\
          \n\
          [rpc]\n\
          listen = \"{}\"\n\
@@ -66,7 +80,13 @@ mod tests {
     #[test]
     fn the_written_configuration_is_valid() {
         let directory = tempfile::tempdir().unwrap();
-        let plan = NodePlan { listen_ip: Ipv4Addr::UNSPECIFIED, port: 65_000, bootstrap: Vec::new() };
+        let plan = NodePlan {
+            listen_ip: Ipv4Addr::UNSPECIFIED,
+            port: 65_000,
+            bootstrap: Vec::new(),
+            prune: None,
+            is_archive: false,
+        };
         write_config(directory.path(), &plan).unwrap();
         let file = Some(directory.path().join("config.toml"));
         let sources = crate::config::Sources { file, ..Default::default() };

@@ -48,6 +48,7 @@ impl PeerManager {
     /// Handles the end of the last connection with a peer.
     pub(crate) fn on_gone(&mut self, id: PeerId, now: Instant) {
         self.config.peer_rules.forget(&id);
+        self.extras.handles.profiles.forget(&id);
         self.book.own.forget_report(&id);
         let Some(gone) = self.peers.remove(&id) else { return };
         if self.peers.is_empty() {
@@ -118,6 +119,7 @@ impl PeerManager {
         // Strip control characters, since the user agent is displayed.
         peer.agent = info.agent_version.chars().filter(|char| !char.is_control()).take(AGENT_CHARS_MAX).collect();
         self.config.peer_rules.identified(id, &self.version, &info.protocols);
+        self.extras.handles.profiles.identified(id, &info.protocols);
         self.book.connected(id, addresses);
         if self.config.peers.load().len() < PEERS_WANTED {
             self.publish_peers();

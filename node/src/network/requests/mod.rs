@@ -35,16 +35,16 @@ type Exchange = request_response::Event<Question, Answer>;
 
 /// Sets up one protocol for all requests, since libp2p polls every protocol on any activity of a
 /// connection.
-pub(super) fn request_response(config: &NetworkConfig) -> RequestResponse {
+pub(super) fn request_response(config: &NetworkConfig, profile: Option<libp2p::StreamProtocol>) -> RequestResponse {
     let genesis = &config.genesis_hash;
-    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37, N-42).
+    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37, N-42, N-47).
     let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([
         SHORT_VOTES,
         DIRECT_PROPOSALS,
         DIRECT_PAYMENTS,
         LINK_STATE,
     ]);
-    let aliases = names.map(|name| (name, ProtocolSupport::Inbound));
+    let aliases = names.chain(profile).map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
         .with_request_timeout(Duration::from_millis(REQUEST_DURATION_MS_MAX)) // the codec ends stalled ones
         .with_max_concurrent_streams(REQUEST_STREAMS_MAX);

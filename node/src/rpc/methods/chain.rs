@@ -6,7 +6,7 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::rpc::params::{BlockId, Verbosity};
 use crate::rpc::shape::{self, hex_of};
-use crate::status::health::warnings;
+use crate::status::health::{Place, problems};
 use crate::store::SnapshotSummary;
 use crate::sync::SyncState;
 use crate::view;
@@ -142,13 +142,8 @@ struct DatedChainInfo {
 fn chain_info(context: &Context, _: &Args) -> Result<DatedChainInfo, RpcError> {
     let view = &context.view;
     let state = view.state.load();
-    let mut warnings = warnings(view);
-    if context.is_public() {
-        // The details name the addresses of peers.
-        for warning in warnings.iter_mut().filter(|warning| warning.starts_with("peers:")) {
-            "peers: this node has too few peers".clone_into(warning);
-        }
-    }
+    let warnings =
+        problems(view, Place::ChainInfo).iter().map(|problem| problem.warning(context.is_public())).collect();
     let info = ChainInfo {
         chain: view.genesis.network,
         name: view.genesis.name.clone(),

@@ -2,22 +2,21 @@
 
 use super::define::{cost, methods};
 use super::headers::validator;
-use super::own_status::{Facts, OwnStatus};
-use crate::clock;
+use super::own_status::{Claim, Facts, OwnStatus};
 use crate::query::RpcError;
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
-use crate::status::health::Margin;
+use crate::status::health::{self, Margin, Place};
 use crate::status::quorum::{Heard, launch};
 use crate::status::signing::{self, Outlook};
 use crate::status::sync_state::{SyncState, losing_ground, lost_blocks, trend};
 use crate::status::validators::ValidatorStatuses;
-use crate::status::{health, key_elsewhere, upgrade};
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_api::{self as api, ConsensusInfo, ListedMasternode, Masternode, MasternodeStatus, Offender};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
@@ -64,6 +63,17 @@ methods![
     },
 ];
 
+/// A validator.
+// The released `ListedMasternode` cannot gain a field.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct NamedMasternode {
+    #[serde(flatten)]
+    listed: ListedMasternode,
+    #[serde(flatten)]
+    claim: Claim,
+}
+
 /// Returns the share of `weight` in `total`, in millionths.
 fn share_ppm(weight: u64, total: u64) -> u64 {
     let share = u128::from(weight) * 1_000_000 / u128::from(total.max(1));
@@ -100,11 +110,16 @@ impl Changes {
     }
 }
 
-fn masternode_list(context: &Context, _: &Args) -> Result<Vec<ListedMasternode>, RpcError> {
+fn masternode_list(context: &Context, _: &Args) -> Result<Vec<NamedMasternode>, RpcError> {
     let pinned = context.pinned();
     let all = ValidatorStatuses::of(&pinned.state, &context.view.genesis.params);
     let changes = Changes::of(&context.view, &pinned);
-    Ok(all.validators().iter().map(|member| masternode(context, &pinned.state, &all, &changes, member)).collect())
+    let profiles = context.view.profiles.load();
+    let named = |member: &Validator| NamedMasternode {
+        listed: masternode(context, &pinned.state, &all, &changes, member),
+        claim: Claim::of(profiles.get(&member.key)),
+    };
+    Ok(all.validators().iter().map(named).collect())
 }
 
 fn masternode(
@@ -202,7 +217,14 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
         signed_last_block: member.map(|member| signed(last.as_ref()?, &state, &member.key)),
         _more: (),
     };
-    Ok(OwnStatus { status, needs_bond })
+    let first_block = health::first_block(view);
+    Ok(OwnStatus {
+        status,
+        needs_bond,
+        claim: Claim::of(view.swarm.profiles.own()),
+        first_block: first_block.map(|(height, _)| height),
+        first_block_ms: first_block.map(|(_, time_ms)| time_ms),
+    })
 }
 
 /// Returns whether this node votes, and any warnings, as text for its operator. The flag says whether
@@ -231,16 +253,10 @@ fn status_sentence(
         _ => (facts.sentence(), facts.needs_bond(all)),
     };
     let view = &context.view;
-    let warned = |warning: String| format!(" Warning: {warning}.");
-    let urgent = [key_elsewhere::warning(view), health::halt_warning(view), trend(view).and_then(losing_ground)];
-    status.extend(health::file_warnings(view).chain(urgent.into_iter().flatten()).map(warned));
-    let ahead_ms = view.clock_ahead_ms.load(Ordering::Relaxed);
-    let clock_problem = clock::problem(ahead_ms, clock::block_date_ms(state), clock::date().millis());
-    status.extend(clock_problem.map(|problem| format!(" Its clock is {problem}.")));
-    let rules = view.upgrade.load().as_deref().and_then(upgrade::warning);
-    let missed_blocks = view.own_votes.missed_blocks.load().as_deref().cloned();
-    let lesser = [rules, missed_blocks, view.own_votes.omissions.warning(), health::margin_warning(view)];
-    status.extend(lesser.into_iter().flatten().map(warned));
+    // These explain why `tip` or `sync` fails, which the sentence alone does not.
+    let causes = [health::halt_warning(view), trend(view).and_then(losing_ground)];
+    status.extend(causes.into_iter().flatten().map(|cause| format!(" Warning: {cause}.")));
+    status.extend(health::problems(view, Place::Status).iter().map(|problem| format!(" {}", problem.sentence())));
     (status, needs_bond)
 }
 

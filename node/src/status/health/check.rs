@@ -12,14 +12,18 @@ pub(super) enum CheckStatus {
 /// One check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Check {
-    pub name: &'static str,
     pub outcome: CheckStatus,
     pub text: String,
 }
 
 impl Check {
     /// Creates a check that either passes or fails.
-    pub fn new(name: &'static str, passed: bool, text: impl Into<String>) -> Self {
-        Self { name, outcome: if passed { CheckStatus::Passed } else { CheckStatus::Failed }, text: text.into() }
+    pub fn new(passed: bool, text: impl Into<String>) -> Self {
+        Self { outcome: if passed { CheckStatus::Passed } else { CheckStatus::Failed }, text: text.into() }
+    }
+
+    /// Creates a warning, which leaves the node ready.
+    pub fn degraded(text: impl Into<String>) -> Self {
+        Self { outcome: CheckStatus::Degraded, text: text.into() }
     }
 }

@@ -1,8 +1,7 @@
 //! The check `margin`: whether the network survives the failure of one more validator.
 
 use super::check::{Check, CheckStatus};
-use crate::config::WatchedValidator;
-use crate::status::quorum::{Heard, names, online};
+use crate::status::quorum::{Heard, Names, online};
 use crate::status::sync_state::SyncState;
 use crate::status::validators::{ValidatorStatuses, Vote};
 use crate::view::View;
@@ -68,7 +67,7 @@ impl Margin {
         self.offline.iter().chain(&self.silent).chain(&self.faded).copied()
     }
 
-    fn check(&self, watched: &[WatchedValidator]) -> Check {
+    fn check(&self, names: &Names) -> Check {
         let is_complete = self.missing().next().is_none();
         let (outcome, verdict) = match (self.is_quorum, self.has_spare) {
             (_, true) => (CheckStatus::Passed, "any one validator may fail"),
@@ -83,15 +82,15 @@ impl Margin {
             ("bonded, but absent and without weight", &self.faded),
         ];
         for (label, keys) in lists.into_iter().filter(|(_, keys)| !keys.is_empty()) {
-            text.push_str(&format!("; {label}: {}", names(watched, keys)));
+            text.push_str(&format!("; {label}: {}", names.list(keys)));
         }
-        Check { name: "margin", outcome, text }
+        Check { outcome, text }
     }
 }
 
 /// Checks the margin. Returns `None` without a quorum, which the check `quorum` reports.
 pub(super) fn check(view: &View) -> Option<Check> {
-    Heard::of(view).is_quorum().then(|| Margin::of(view).check(&view.watched.load()))
+    Heard::of(view).is_quorum().then(|| Margin::of(view).check(&Names::of(view)))
 }
 
 /// Returns the text of the check `margin` unless it passes. Does not read the disk.
@@ -154,6 +153,7 @@ fn largest(validators: &[Validator]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::WatchedValidator;
     use crate::status::validators::tests::{BOND, Chain, key};
     use timecoin_protocol::rules::RuleSet;
 
@@ -162,7 +162,8 @@ mod tests {
         let is_in = |numbers: &[u16], other: &PublicKey| numbers.iter().any(|number| key(*number) == *other);
         let margin =
             Margin::among(&chain.state, &chain.genesis.params, |key| !is_in(offline, key), |key| is_in(silent, key));
-        let check = margin.check(&[WatchedValidator { name: "berlin".to_owned(), key: key(4) }]);
+        let watched = vec![WatchedValidator { name: "berlin".to_owned(), key: key(4) }].into();
+        let check = margin.check(&Names { watched, ..Names::default() });
         assert_ne!(check.outcome, CheckStatus::Failed);
         (check.outcome == CheckStatus::Passed, check.text)
     }

@@ -11,64 +11,70 @@ use std::sync::atomic::Ordering;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
-/// Returns `database`, `files` if some are not in place, `blocks` if some are damaged, `ledger` if it is behind,
-/// and `disk` if the free space is known.
-pub(super) fn checks(view: &View) -> Vec<Check> {
+/// Reads the data directory, or returns the previous result if that is slow.
+pub(super) fn read_data(view: &View) -> Option<DataRead> {
     let (chain, genesis) = (Arc::clone(&view.chain), Arc::clone(&view.genesis));
     let height = view.state.load().height;
-    let read = view.disks.data.get(move || DataRead {
+    view.disks.data.get(move || DataRead {
         error: read_error(&chain, &genesis, height),
         fullest: chain.dir().and_then(fullest_disk),
-    });
-    let space = unwritable(view).or_else(|| history_disk(view)).or_else(|| {
-        let (free_bytes, path) = read.as_ref()?.fullest.as_ref()?;
-        Some(disk(*free_bytes, Some(path.as_path()).filter(|path| Some(*path) != view.chain.dir())))
-    });
-    let damage = view.chain.ledger_damage().map(|error| format!("{error}; stop the node first"));
-    let database = match (hang(view).or(damage), read) {
-        (Some(text), _) | (None, Some(DataRead { error: Some(text), .. })) => Check::new("database", false, text),
-        (None, Some(_)) => Check::new("database", true, "readable"),
-        (None, None) => Check::new("database", true, "the first read is slow"),
-    };
-    let ledger = ledger_warning(view).map(|text| Check { name: "ledger", outcome: CheckStatus::Degraded, text });
-    std::iter::once(database).chain(files(view)).chain(blocks(&view.chain)).chain(ledger).chain(space).collect()
+        first_block: chain.dated_first_block(&genesis).ok(),
+    })
 }
 
-/// Returns the effect and the remedy if checkpoints do not keep pace with the network (D-10).
-pub(crate) fn ledger_warning(view: &View) -> Option<String> {
+/// Returns the height from which on all blocks are kept, and its date in milliseconds. Waits briefly for the disk.
+pub(crate) fn first_block(view: &View) -> Option<(Height, u64)> {
+    read_data(view)?.first_block
+}
+
+/// Checks that the database is readable, and that no disk hangs.
+pub(super) fn database(view: &View, read: Option<&DataRead>) -> Check {
+    let damage = view.chain.ledger_damage().map(|error| format!("{error}; stop the node first"));
+    match (hang(view).or(damage).as_ref(), read) {
+        (Some(text), _) | (None, Some(DataRead { error: Some(text), .. })) => Check::new(false, text),
+        (None, Some(_)) => Check::new(true, "readable"),
+        (None, None) => Check::new(true, "the first read is slow"),
+    }
+}
+
+/// Checks the free space, if it is known.
+pub(super) fn space(view: &View, read: Option<&DataRead>) -> Option<Check> {
+    unwritable(view).or_else(|| history_disk(view)).or_else(|| {
+        let (free_bytes, path) = read?.fullest.as_ref()?;
+        Some(disk(*free_bytes, Some(path.as_path()).filter(|path| Some(*path) != view.chain.dir())))
+    })
+}
+
+/// Warns if checkpoints do not keep pace with the network (D-10).
+pub(super) fn ledger(view: &View) -> Option<Check> {
     let text = "the ledger is written more slowly than blocks arrive, so this node refuses payments as busy, and may \
                 fall behind; give it a faster disk or processor, or more memory for the system's file cache";
-    (view.synced.load(Ordering::Relaxed) && view.chain.pressure() != Pressure::Low).then(|| text.to_owned())
-}
-
-/// Returns the warnings about files that are gone or damaged. They name paths, so they are for the operator alone.
-pub(crate) fn file_warnings(view: &View) -> impl Iterator<Item = String> {
-    files(view).into_iter().chain(blocks(&view.chain)).map(|check| check.text)
+    (view.synced.load(Ordering::Relaxed) && view.chain.pressure() != Pressure::Low).then(|| Check::degraded(text))
 }
 
 /// Reports files that were moved, replaced or deleted (D-32). Fails if the node is stopping for that.
-fn files(view: &View) -> Option<Check> {
+pub(super) fn files(view: &View) -> Option<Check> {
     let files = view.chain.files()?;
     let warnings = [files.warnings.load().as_slice(), view.disks.missing_files.load().as_slice()].concat();
     let outcome = if files.is_lost() { CheckStatus::Failed } else { CheckStatus::Degraded };
-    (!warnings.is_empty()).then(|| Check { name: "files", outcome, text: warnings.join(". Also, ") })
+    (!warnings.is_empty()).then(|| Check { outcome, text: warnings.join(". Also, ") })
 }
 
 /// Reports a disk that takes no new file, whatever its free space.
 fn unwritable(view: &View) -> Option<Check> {
     let text = view.disks.unwritable.iter().map(|entry| entry.value().clone()).min()?;
-    Some(Check { name: "disk", outcome: CheckStatus::Degraded, text })
+    Some(Check::degraded(text))
 }
 
 /// Reports damaged blocks (D-27). The node still serves everything else.
-fn blocks(chain: &ChainReader) -> Option<Check> {
+pub(super) fn blocks(chain: &ChainReader) -> Option<Check> {
     let damaged = Some(chain.damaged_blocks()).filter(|damaged| !damaged.is_empty())?;
     let text = format!(
         "damaged on the disk: {damaged}; the node asks its peers for a copy. Check the disk, and put back any file that \
          was moved out of blocks/. If this stays, name an archive peer in network.bootstrap; blocks that no peer and no \
          backup has are lost"
     );
-    Some(Check { name: "blocks", outcome: CheckStatus::Degraded, text })
+    Some(Check::degraded(text))
 }
 
 /// Reads the last block, or a genesis output at height 0. Returns the reason if that fails.
@@ -100,7 +106,7 @@ pub(super) fn disk(free_bytes: u64, part: Option<&Path>) -> Check {
     let part = part.map(|part| format!(" for {}", part.display())).unwrap_or_default();
     let left = format!("{} MB are left{part}", free_bytes / 1_000_000);
     match DiskSpace::of(free_bytes) {
-        DiskSpace::Enough => Check::new("disk", true, left),
+        DiskSpace::Enough => Check::new(true, left),
         DiskSpace::Low | DiskSpace::Exhausted => low(&left, DISK_FREE_BYTES_MIN),
     }
 }
@@ -113,5 +119,5 @@ fn history_disk(view: &View) -> Option<Check> {
 
 fn low(left: &str, needed_bytes: u64) -> Check {
     let text = format!("{left}; free some space, since the node stops below {} MB", needed_bytes / 1_000_000);
-    Check { name: "disk", outcome: CheckStatus::Degraded, text }
+    Check::degraded(text)
 }

@@ -1,13 +1,19 @@
 //! The checks, on made-up facts.
 
+use super::following::Facts;
+use super::role::relays;
 use super::storage::disk;
 use super::*;
+use crate::clock;
 use crate::network::{PeerInfo, Position};
+use crate::status::quorum::{Heard, Names};
+use crate::status::sync_state::SyncState;
 use crate::status::validators::tests::{Chain, key};
 use crate::store::Store;
-use crate::view::{Hearing, MasternodeEntry};
+use crate::view::{GapCause, Hearing, MasternodeEntry, TipAge};
 use libp2p::PeerId;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tempfile::TempDir;
 use timecoin_protocol::engine::{Gauges, Signing, Time};
 use timecoin_protocol::keys::PublicKey;
@@ -34,6 +40,7 @@ fn well() -> Facts {
         peers: 3,
         unreachable: Vec::new(),
         heard: Heard { weight: Weight(4), total: Weight(4), quorum: Weight(3), missing: Vec::new() },
+        unheard: String::new(),
         silent: String::new(),
         alone: false,
         is_cut_off: false,
@@ -42,7 +49,13 @@ fn well() -> Facts {
 }
 
 fn report(facts: Facts) -> Report {
-    Report(facts.checks().to_vec())
+    Report(vec![
+        ("sync", facts.sync()),
+        ("tip", facts.tip()),
+        ("peers", facts.connected()),
+        ("quorum", facts.quorum()),
+        ("clock", facts.clock()),
+    ])
 }
 
 fn view_of(chain: &Chain, own: Option<PublicKey>) -> (View, TempDir) {
@@ -175,7 +188,7 @@ fn a_node_without_peers_does_not_claim_to_catch_up() {
 fn without_a_quorum_a_node_is_not_ready_and_says_who_is_missing() {
     let missing = (1..=7).map(|byte| PublicKey([byte; 32])).collect();
     let heard = Heard { weight: Weight(2), total: Weight(4), quorum: Weight(3), missing };
-    let report = report(Facts { heard, ..well() });
+    let report = report(Facts { unheard: Names::default().list(&heard.missing), heard, ..well() });
     assert_eq!(report.status(), StatusCode::SERVICE_UNAVAILABLE);
     let summary = report.summary();
     assert!(summary.starts_with("quorum: 50 % of the voting weight is heard from, more than two thirds"), "{summary}");
@@ -184,8 +197,8 @@ fn without_a_quorum_a_node_is_not_ready_and_says_who_is_missing() {
 
 #[test]
 fn an_operator_is_told_to_make_room_while_the_node_still_serves() {
-    assert_eq!(disk(3_000_000_000, None), Check::new("disk", true, "3000 MB are left"));
-    let report = Report(vec![disk(300_000_000, None)]);
+    assert_eq!(disk(3_000_000_000, None), Check::new(true, "3000 MB are left"));
+    let report = Report(vec![("disk", disk(300_000_000, None))]);
     assert_eq!(report.status(), StatusCode::OK);
     assert_eq!(report.lines(), "[-] disk: 300 MB are left; free some space, since the node stops below 268 MB\n");
 }
@@ -252,8 +265,28 @@ fn peers_are_blamed_for_a_lack_of_relays_only_after_a_search_n_36() {
 
 #[test]
 fn a_degraded_node_is_ready() {
-    let degraded = Check { name: "signing", outcome: CheckStatus::Degraded, text: "why".to_owned() };
-    let report = Report(vec![degraded]);
+    let report = Report(vec![("signing", Check::degraded("why"))]);
     assert_eq!((report.status(), report.lines().as_str()), (StatusCode::OK, "[-] signing: why\n"));
     assert_eq!(report.results().collect::<Vec<_>>(), [("signing", false)]);
+}
+
+/// Regression test: `timed validator status` kept a list of its own, which lacked four conditions.
+#[test]
+fn the_status_shows_each_condition_that_its_first_sentence_does_not_tell() {
+    let others = CONDITIONS.iter().filter(|row| !row.places.contains(&Place::Status)).map(|row| row.name);
+    assert_eq!(others.collect::<Vec<_>>(), ["sync", "tip", "peers", "quorum", "launch", "signing", "history"]);
+    let (view, _directory) = view_of(&Chain::under(RuleSet::PRESENCE), None);
+    view.peer_id_in_use.store(true, Ordering::Relaxed);
+    view.disks.unwritable.insert("data".into(), "no file can be created".to_owned());
+    let shown = |place| problems(&view, place).iter().map(Problem::name).collect::<Vec<_>>();
+    assert!(shown(Place::Status).ends_with(&["disk", "identity"]), "{:?}", shown(Place::Status));
+    assert_eq!(shown(Place::Log), ["identity"]);
+}
+
+#[test]
+fn the_manual_describes_each_condition() {
+    let manual = include_str!("../../../docs/HEALTH.md");
+    for row in CONDITIONS {
+        assert!(manual.contains(&format!("\n| `{}` |", row.name)), "{}", row.name);
+    }
 }

@@ -21,6 +21,8 @@ use timecoin_protocol::validator::Height;
 
 /// The rule set with whose first block a directory migrates to segments.
 const MIGRATES_WITH: RuleSet = RuleSet::PRESENCE;
+/// Number of blocks from which the size of those in the table is estimated.
+const TABLE_SAMPLES: u64 = 4_096;
 
 /// The unbroken run of intact blocks above some height, independent of the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -281,6 +283,24 @@ impl BlockFiles {
     /// Returns the number of blocks in the table.
     pub fn table_blocks(&self) -> Result<u64, StoreError> {
         self.read_table(table::len)
+    }
+
+    /// Returns the size of each run of blocks in bytes, by the height after its last one, in ascending order.
+    ///
+    /// The table's file keeps its size when blocks go, so its runs are estimated from one block each.
+    pub fn sizes(&self) -> Result<Vec<(Height, u64)>, StoreError> {
+        let mut sizes = self.segments().map_or(Ok(Vec::new()), Segments::sizes)?;
+        // A damaged table waits for its repair, and must not keep the segments from being pruned.
+        let run_blocks = self.table_blocks().unwrap_or(0).div_ceil(TABLE_SAMPLES).max(1);
+        let mut from = Height(0);
+        while let Ok(Some(first)) = self.read_table(|database| table::first_from(database, from)) {
+            let sample = self.read_table(|database| table::read(database, first)).ok().flatten();
+            from = Height(first.0.saturating_add(run_blocks));
+            // The pages of a B-tree are two thirds full on average.
+            sizes.push((from, sample.map_or(0, |bytes| bytes.len() as u64) * run_blocks * 3 / 2));
+        }
+        sizes.sort_unstable();
+        Ok(sizes)
     }
 
     /// Removes up to `count` of the table's blocks below `end`. Returns `false` if it has none.

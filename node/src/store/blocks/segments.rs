@@ -140,6 +140,15 @@ impl Segments {
         Ok(())
     }
 
+    /// Returns the size of each segment in bytes, by the height after its last one.
+    pub fn sizes(&self) -> Result<Vec<(Height, u64)>, StoreError> {
+        let size = |number: u64| {
+            let bytes = self.folder.open(number).ok()??.len().ok()?;
+            Some((heights_of(number).next_back()?.next(), bytes))
+        };
+        Ok(self.numbers()?.into_iter().filter_map(size).collect())
+    }
+
     /// Returns the size of all segments, in bytes. Looks at each file only after a change.
     pub fn bytes(&self) -> u64 {
         let writing = lock(&self.writing);

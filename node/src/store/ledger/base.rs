@@ -158,6 +158,18 @@ impl Base {
         Ok(*self.first_block_ms.get_or_init(|| time_ms))
     }
 
+    /// Estimates the size of the index rows that pruning removes with their blocks, in bytes.
+    pub fn block_rows_bytes(&self) -> u64 {
+        // Each row has its key and its value. A summary varies, and has about 80 bytes for an ordinary payment.
+        let content_bytes = self.transactions.rows * (32 + 12)
+            + self.owner_transactions.rows * (32 + 32)
+            + self.memos.rows * 32
+            + self.summaries.rows * (12 + 80)
+            + self.block_hashes.rows * (32 + 8);
+        // The pages of a B-tree are two thirds full on average.
+        content_bytes * 3 / 2
+    }
+
     /// Returns the height up to which the table `memos` is complete.
     pub fn memos_end(&self) -> Result<Height, redb::Error> {
         height_in(&self.meta, META_MEMOS)

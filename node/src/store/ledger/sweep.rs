@@ -35,13 +35,28 @@ const ERASED_ROWS: usize = 8 * PRUNED_TRANSACTIONS;
 
 /// Removes the rows of the blocks below `first`, if they are worth it.
 pub fn sweep(published: &Published, first: Height, stopped: &AtomicBool) -> Result<(), StoreError> {
+    sweep_if(published, first, stopped, |waiting, kept| waiting * KEPT_PER_WAITING >= kept)
+}
+
+/// Removes the rows of the blocks below `first`, however few those blocks are.
+pub fn sweep_waiting(published: &Published, first: Height, stopped: &AtomicBool) -> Result<(), StoreError> {
+    sweep_if(published, first, stopped, |_, _| true)
+}
+
+/// Sweeps if any rows wait, and `is_due` for the numbers of the waiting and of the kept blocks.
+fn sweep_if(
+    published: &Published,
+    first: Height,
+    stopped: &AtomicBool,
+    is_due: fn(u64, u64) -> bool,
+) -> Result<(), StoreError> {
     let (kept, waiting, markers_max) = {
         let ledger = published.overlay();
         let base = ledger.base();
         let kept = base.height().next().0.saturating_sub(first.max(base.begin().next()).0);
         (kept, base.block_hashes.rows.saturating_sub(kept), base.state().utxo_count.max(MARKERS_MIN))
     };
-    if waiting == 0 || waiting * KEPT_PER_WAITING < kept {
+    if waiting == 0 || !is_due(waiting, kept) {
         return Ok(());
     }
     // Freed pages are used again, so compaction pays only if most of the rows go.

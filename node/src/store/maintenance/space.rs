@@ -2,6 +2,7 @@
 
 use super::Maintenance;
 use crate::bounds::DISK_FREE_BYTES_MIN;
+use crate::config::Retention;
 use crate::platform::free_bytes;
 use crate::store::blocks::BlockFiles;
 use crate::store::database::schema::{Layout, layout_of};
@@ -38,6 +39,11 @@ impl Maintenance {
     /// # Errors
     /// The files are of another network or damaged, or the disk failed.
     pub fn prune(&self, genesis: &Genesis, epochs: u64) -> Result<Heights, StoreError> {
+        self.prune_within(genesis, Retention::Epochs(epochs))
+    }
+
+    /// Like [`prune`](Self::prune), with any limit on old blocks.
+    pub(crate) fn prune_within(&self, genesis: &Genesis, retention: Retention) -> Result<Heights, StoreError> {
         let dir = self.lock.dir();
         self.lock.check_writable()?;
         adoption::remove_parts(dir)?;
@@ -57,7 +63,7 @@ impl Maintenance {
         let before = blocks.kept();
         let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None);
         let work = LongWork::begin("removing old blocks");
-        KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune(epochs)?;
+        KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune_within(retention, Some(dir))?;
         drop(work);
         // An interrupted run may have removed the blocks, without returning their space.
         blocks.files().shrink_table()?;

@@ -2,10 +2,12 @@
 
 use super::file::{SnapshotError, SnapshotFile, Summary, check_free, check_room, write_snapshot};
 use super::trust::check_own;
-use crate::bounds::{HISTORY_FREE_BYTES_MIN, SNAPSHOTS_KEPT};
+use crate::bounds::{EPOCHS_KEPT_MIN, HISTORY_FREE_BYTES_MIN, SNAPSHOTS_KEPT};
+use crate::config::Retention;
 use crate::mutex::lock;
 use crate::platform::{free_bytes, is_same_disk};
 use crate::store::blocks::BlockFiles;
+use crate::store::budget::Budget;
 use crate::store::database::DatabaseFile;
 use crate::store::database::schema::layout_of;
 use crate::store::directory::DirectoryLock;
@@ -178,6 +180,15 @@ impl KeptSnapshots {
     /// # Errors
     /// Storage failed.
     pub fn prune(&self, epochs: u64) -> Result<(), StoreError> {
+        self.prune_within(Retention::Epochs(epochs), None)
+    }
+
+    /// Prunes the blocks beyond a limit. With a budget, more go while a disk of the data directory `dir` is low.
+    pub(crate) fn prune_within(&self, retention: Retention, dir: Option<&Path>) -> Result<(), StoreError> {
+        let epochs = match retention {
+            Retention::Epochs(epochs) => epochs,
+            Retention::Bytes(_) => EPOCHS_KEPT_MIN,
+        };
         // Do not prune while a snapshot is being written, since that reads blocks.
         let _alone = lock(&self.writing);
         let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
@@ -187,7 +198,12 @@ impl KeptSnapshots {
             None if self.epoch_before_gap()?.is_some_and(|before| before < epoch) => self.chain.first_block(),
             None => return Ok(()), // the chain starts after that epoch
         };
-        let pruned = self.chain.prune(first, &self.genesis, &self.stopped);
+        let pruned = match retention {
+            Retention::Epochs(_) => self.chain.prune(first, &self.genesis, &self.stopped),
+            Retention::Bytes(bytes) => {
+                self.chain.prune_to(&Budget { bytes, floor: first, dir }, &self.genesis, &self.stopped)
+            }
+        };
         // A joining node needs the blocks after its snapshot.
         self.remove(|file| file.height() < self.chain.first_block());
         pruned

@@ -1,8 +1,9 @@
 //! The page of a block, by height or by hash.
 
-use super::validator::is_known;
+use super::validator::{claimed_name, is_known};
 use super::{Frame, paid, parameter};
 use crate::query::{Reader, RpcError};
+use crate::view::View;
 use crate::web::bounds::PAGE_TRANSACTIONS_MAX;
 use crate::web::root::Root;
 use crate::web::text::{Id, Moment, Money, count};
@@ -48,6 +49,7 @@ struct Payment {
 #[derive(Debug)]
 struct Facts {
     proposer: Id,
+    proposer_name: String,
     /// Whether the proposer still has a page.
     has_page: bool,
     signatures: usize,
@@ -93,9 +95,7 @@ pub async fn show(
         };
         return Ok(site.missing(root, "This node does not have this block", &said, &text));
     };
-    let state = site.context.view.state.load_full();
-    let has_page = is_known(&state, &found.block.header.proposer);
-    Ok(page(StatusCode::OK, &block(site.frame(root, ""), &found, tip, from, has_page)))
+    Ok(page(StatusCode::OK, &block(site.frame(root, ""), &found, tip, from, &site.context.view)))
 }
 
 /// Returns the height of the block with this hash, genesis included.
@@ -106,7 +106,7 @@ pub fn height_of(context: &Reader, hash: &BlockHash) -> std::result::Result<Opti
     Ok(context.pinned().chain.height_of(hash)?)
 }
 
-fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, has_page: bool) -> Block {
+fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, view: &View) -> Block {
     let CommittedBlock { block, commit } = found;
     let header = &block.header;
     let total = block.transactions.len();
@@ -129,7 +129,8 @@ fn block(frame: Frame, found: &CommittedBlock, tip: Height, from: usize, has_pag
         after: from.checked_add(PAGE_TRANSACTIONS_MAX).filter(|next| *next < total),
         facts: Some(Facts {
             proposer: Id::new(header.proposer),
-            has_page,
+            proposer_name: claimed_name(view, &header.proposer),
+            has_page: is_known(&view.state.load(), &header.proposer),
             signatures: commit.signatures.len(),
             round: commit.round.0,
             epoch: header.epoch.0,

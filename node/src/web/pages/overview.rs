@@ -3,6 +3,7 @@
 use super::{Frame, paid};
 use crate::clock::date as now;
 use crate::query::{Reader, RpcError, duration, percent};
+use crate::status::health::{Place, margin_warning, problems};
 use crate::status::quorum::Heard;
 use crate::web::activity::FinalPayment;
 use crate::web::live::Subject;
@@ -86,19 +87,11 @@ async fn read(site: &Site, root: Root, version: String) -> Result<Bytes> {
     let payments = site.activity.payments(LATEST).iter().map(payment).collect();
     let blocks = site.context.blocking(latest_blocks).await?;
     let quorum = quorum(&Heard::of(&site.context.view), site.context.view.state.load().validators.weighted_len());
-    let margin = crate::status::health::margin_warning(&site.context.view).as_deref().map(sentence);
+    let margin = margin_warning(&site.context.view).as_deref().map(sentence);
     let wallet = site.context.view.invitation.wallet.get().cloned();
-    let overview =
-        Overview { frame, problems: problems(&site.context), margin, plot, payments, blocks, quorum, wallet };
+    let problems = problems(&site.context.view, Place::Overview).iter().map(|it| sentence(&it.warning(true))).collect();
+    let overview = Overview { frame, problems, margin, plot, payments, blocks, quorum, wallet };
     Ok(overview.render().map_err(|error| failed(&error))?.into())
-}
-
-/// Returns the failed health checks, except for the quorum, which has its own place on the page,
-/// and for peers, whose addresses are not published.
-fn problems(context: &Reader) -> Vec<String> {
-    let warnings = crate::status::health::warnings(&context.view);
-    let is_shown = |text: &&String| !text.starts_with("quorum:") && !text.starts_with("peers:");
-    warnings.iter().filter(is_shown).map(|text| sentence(text)).collect()
 }
 
 fn payment(payment: &FinalPayment) -> Payment {

@@ -1,9 +1,11 @@
 //! The page of a payment: its progress, causes of delay, inputs and outputs.
 
 use super::bonding::Bonding;
+use super::validator::claimed_name;
 use super::{Frame, outputs, paid};
 use crate::query::{Progress, Reader, RpcError, duration, memo_text};
 use crate::view::Outcome;
+use crate::view::View;
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
 use crate::web::root::Root;
@@ -56,7 +58,8 @@ struct Obstacle {
     link: Option<Id>,
     /// A related payment that this node does not know.
     unknown: Option<Id>,
-    validators: Vec<Id>,
+    /// The missing validators, each with the name that it claims.
+    validators: Vec<(Id, String)>,
     more: usize,
 }
 
@@ -128,7 +131,7 @@ pub async fn show(
             verdict: if progress.causes.is_empty() { progress.summary() } else { progress.verdict() },
             is_final: matches!(progress.outcome.status, Status::Final(_) | Status::Committed(_)),
             is_never_final: progress.is_never_final,
-            causes: progress.causes.into_iter().map(obstacle).collect(),
+            causes: progress.causes.into_iter().map(|cause| obstacle(cause, &site.context.view)).collect(),
             steps: if is_reward || is_rejected {
                 Vec::new()
             } else {
@@ -163,7 +166,7 @@ fn stage(step: Step, outcome: &Outcome, height: Option<u64>) -> Stage {
     Stage { name, done: step.done, when, text: sentence(&step.text), block }
 }
 
-fn obstacle(cause: Cause) -> Obstacle {
+fn obstacle(cause: Cause, view: &View) -> Obstacle {
     let other = cause.txid.map(Id::new);
     let (link, unknown) = if cause.reason == "unknown-parent" { (None, other) } else { (other, None) };
     Obstacle {
@@ -172,7 +175,12 @@ fn obstacle(cause: Cause) -> Obstacle {
         link,
         unknown,
         more: cause.validators.len().saturating_sub(NAMED_MAX),
-        validators: cause.validators.iter().take(NAMED_MAX).map(Id::new).collect(),
+        validators: cause
+            .validators
+            .iter()
+            .take(NAMED_MAX)
+            .map(|key| (Id::new(key), claimed_name(view, key)))
+            .collect(),
     }
 }
 

@@ -4,7 +4,7 @@ use super::validators::{Member, members};
 use super::{Frame, parameter};
 use crate::status::stake::{Stake, stakes_of, unbonding};
 use crate::status::validators::ValidatorStatuses;
-use crate::view::real_weight;
+use crate::view::{View, real_weight};
 use crate::web::bounds::PAGE_OUTPUTS_MAX;
 use crate::web::live::Subject;
 use crate::web::root::Root;
@@ -56,6 +56,11 @@ struct Bond {
 /// Returns whether a key has a page: it votes, has money at stake, or was slashed.
 pub(super) fn is_known(state: &ChainState, key: &PublicKey) -> bool {
     state.is_accusable(key) || state.offenders.contains_key(key)
+}
+
+/// Returns the name that a validator claims, or an empty string. Show it only beside the key.
+pub(super) fn claimed_name(view: &View, key: &PublicKey) -> String {
+    view.profiles.load().get(key).map(|profile| profile.name.clone()).unwrap_or_default()
 }
 
 pub async fn show(

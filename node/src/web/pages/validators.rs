@@ -1,6 +1,7 @@
 //! The page of validators: weight, bond, presence, blocks signed, evidence.
 
 use super::{Frame, parameter};
+use crate::config::Profile;
 use crate::query::percent;
 use crate::status::quorum::online;
 use crate::status::validators::{Membership, ValidatorStatus, ValidatorStatuses, Vote};
@@ -32,6 +33,7 @@ struct Validators {
 #[derive(Debug)]
 pub(super) struct Member {
     pub key: Id,
+    pub profile: Profile,
     pub state: String,
     pub evidence: Option<String>,
     pub weight: Money,
@@ -111,6 +113,7 @@ pub(super) fn members<'a>(
         let blocks = seen.iter().find(|seen| seen.key == *key).filter(|seen| seen.blocks > 0);
         Member {
             key: Id::new(key),
+            profile: view.profiles.load().get(key).cloned().unwrap_or_default(),
             state: words,
             evidence: evidence(view, key),
             weight: Money(Amount(weight.0)),

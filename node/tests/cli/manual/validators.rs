@@ -83,8 +83,13 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     let port = Port::reserve();
     let url = format!("http://{}", port.address());
     let [founder, ..] = &mut launch(&url);
-    founder.follow(section(LAUNCH, "Start an archive"), no_step);
+    let [init, start] = scripts(section(LAUNCH, "Start an archive"))[..] else { panic!("two scripts") };
+    let public = Port::reserve();
+    founder.run(init);
+    let flags = start.trim_end().strip_prefix("timed --config archive/config.toml").unwrap();
+    founder.start_with("archive", &flags.replace("0.0.0.0:24104", &public.address().to_string()));
     founder.await_blocks("archive");
+    founder.run(&format!("time-cli --rpc http://{} getblock 1", public.address()));
     founder.stop("archive");
     let faucet = start_faucet(founder, &port);
     founder.follow(section(LAUNCH, "Check that it worked"), no_step);
@@ -108,10 +113,10 @@ fn every_command_of_the_pages_for_founders_and_validators_does_what_they_say() {
     let mut follower = newcomer();
     // A reader may repeat a step.
     follower.follow(section(JOIN, "Create the node"), no_step);
-    follower.run(scripts(JOIN)[1]);
+    follower.run(scripts(JOIN)[0]);
     follower.follow(JOIN.split_once("## Start it").unwrap().1, no_step);
     let settings = follower.output("timed config show --config my-node/config.toml");
-    assert!(settings.lines().any(|line| line.split_whitespace().take(2).eq(["node.keep_epochs", "12"])), "{settings}");
+    assert!(settings.lines().any(|line| line.starts_with("node.prune") && line.contains("5GB")), "{settings}");
     drop(follower);
 
     let mut stranger = newcomer();

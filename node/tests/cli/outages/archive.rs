@@ -41,3 +41,33 @@ fn an_archive_node_with_only_pruned_peers_says_why_and_both_remedies_work() {
     complete.await_ready();
     assert!(first_block(&complete).starts_with("HTTP/1.0 200 "));
 }
+
+/// Regression test: `node.archive` was set after a start from a snapshot, and all checks passed.
+#[test]
+fn an_archive_that_lacks_blocks_says_so_and_its_remedy_fetches_them() {
+    let network = NetworkDirectory::new(1);
+    let validator = Node::start(&mut network.timed("node-1"));
+    let start = |setting: &str| {
+        let mut timed = network.timed("late");
+        timed.args(["--set", setting]);
+        validator.join(timed)
+    };
+    let node = start("node.keep_epochs=12");
+    assert!(!node.await_health(", to block ").contains("archive:"));
+    node.stop("-TERM");
+
+    let node = start("node.archive=true");
+    let warning = "node.archive is set, but this node lacks block";
+    let health = node.await_health(&format!("[-] archive: {warning}"));
+    assert!(health.contains("stop this node, rename its data directory, and start it again"), "{health}");
+    assert!(network.status("late", &node).contains(warning));
+    network.await_log("late", warning);
+    node.await_ready();
+
+    node.stop("-TERM");
+    std::fs::rename(network.path("late/data"), network.path("late/old-data")).unwrap();
+    let node = start("node.archive=true");
+    node.await_height(validator.height());
+    assert!(!node.await_health(", to the start of the network").contains("archive:"));
+    assert!(fetch(&node.ready["web"], "GET /block/1 HTTP/1.0").starts_with("HTTP/1.0 200 "));
+}

@@ -10,8 +10,11 @@ mod halts;
 mod hosts;
 mod key_elsewhere;
 mod margin;
+mod names;
 mod no_source;
 mod paths;
+#[cfg(target_os = "linux")]
+mod rolling;
 mod sentries;
 mod storage;
 mod two_events;

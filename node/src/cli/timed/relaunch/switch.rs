@@ -29,7 +29,7 @@ use timecoin_protocol::validator::Height;
 /// Name of [`ARCHIVE`] until it is complete.
 const UNFINISHED: &str = "old-chain.part";
 /// Files of the old network in a data directory. Without the last two, the node can start again.
-const CHAIN_FILES: [&str; 13] = [
+const CHAIN_FILES: [&str; 14] = [
     ARCHIVE,
     "held.block",
     "journal.log",
@@ -37,6 +37,7 @@ const CHAIN_FILES: [&str; 13] = [
     "next",
     "next.part",
     "peers.json",
+    "profiles.json",
     RESCUED_BLOCKS,
     "snapshots",
     DAMAGE_FILE,

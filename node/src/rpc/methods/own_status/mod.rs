@@ -1,5 +1,6 @@
 //! The sentences of `timed validator status`: whether this node votes, and what comes next.
 
+use crate::config::Profile;
 use crate::status::liveness::Liveness;
 use crate::status::signing::Outlook;
 use crate::status::stake::{stakes_of, unbonding};
@@ -13,7 +14,7 @@ use timecoin_protocol::bounds::{BOND_UNITS_MIN, SEATS, SEATS_FOR_NEW_BONDS, VALI
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
-use timecoin_protocol::validator::Weight;
+use timecoin_protocol::validator::{Height, Weight};
 
 // The result of `masternodestatus`. The released type has public fields only, so it cannot grow.
 /// The role of this node.
@@ -24,6 +25,29 @@ pub(super) struct OwnStatus {
     pub(super) status: MasternodeStatus,
     /// Whether the next step towards a vote is to bond money for its key, which has none.
     pub(super) needs_bond: bool,
+    #[serde(flatten)]
+    pub(super) claim: Claim,
+    /// The height from which on this node has all blocks; null while its disk does not answer.
+    pub(super) first_block: Option<Height>,
+    /// The time of that block, or of the network's start for block 1, in milliseconds.
+    pub(super) first_block_ms: Option<u64>,
+}
+
+/// A validator's profile.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct Claim {
+    /// The name that its node claims, if this node knows one. Anyone can claim any name, so show it beside the key.
+    name: Option<String>,
+    /// The contact that its node claims, if this node knows one.
+    contact: Option<String>,
+}
+
+impl Claim {
+    pub(super) fn of(profile: Option<&Profile>) -> Self {
+        let Profile { name, contact } = profile.cloned().unwrap_or_default();
+        let [name, contact] = [name, contact].map(|text| (!text.is_empty()).then_some(text));
+        Self { name, contact }
+    }
 }
 
 /// Facts that decide whether this node votes.

@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 
 mod backups;
+mod budget;
 mod decay;
 mod gaps;
 mod interruptions;

@@ -12,7 +12,7 @@ use timecoin_testkit::{coin, genesis_output, spend};
 
 const NAME: &str = "follower";
 /// Length of the chains: more than two segments.
-const BLOCKS: u64 = 2_200;
+pub const BLOCKS: u64 = 2_200;
 
 /// Returns a chain whose validator has stopped. All tests use the same ones, which take a while.
 pub fn long_chain(layout: Layout) -> Chain {
@@ -29,7 +29,7 @@ pub fn long_chain(layout: Layout) -> Chain {
 }
 
 /// Returns the size of a node's blocks on the disk.
-fn block_bytes(chain: &Chain, name: &str) -> u64 {
+pub fn block_bytes(chain: &Chain, name: &str) -> u64 {
     let segments =
         std::fs::read_dir(chain.data(name).join("blocks")).into_iter().flatten().flatten().map(|file| file.path());
     segments

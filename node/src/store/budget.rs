@@ -1,0 +1,134 @@
+//! Prunes by size, as Bitcoin Core does (`SPEC.md` D-24).
+//!
+//! A limit in epochs must allow for spam, and so leaves an idle network with hours of history in room for months. With
+//! a *budget*, the oldest blocks go only when the blocks and their index rows exceed it, or when the disk is low.
+//!
+//! The size of the rows is estimated from their number, and is charged to the blocks in proportion to their own size.
+//! That is wrong for a chain whose load has changed, so pruning measures again after each cut.
+
+use super::blocks::BlockStore;
+use super::ledger::published::Published;
+use super::ledger::sweep::sweep_waiting;
+use super::prune::prune;
+use super::{StoreError, fullest_disk};
+use crate::bounds::DISK_FREE_BYTES_WARNED;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::validator::Height;
+
+/// A cut frees this fraction of the budget beyond the excess, since removing rows takes a read of all indexes.
+const SLACK_DIVISOR: u64 = 16;
+
+/// The limits of pruning by size.
+pub(super) struct Budget<'a> {
+    /// Room for the blocks and their index rows, in bytes.
+    pub(super) bytes: u64,
+    /// The first block that stays in any case.
+    pub(super) floor: Height,
+    /// The data directory, whose disks must not be low.
+    pub(super) dir: Option<&'a Path>,
+}
+
+impl Budget<'_> {
+    /// Removes the oldest blocks until the rest fits.
+    pub(super) fn enforce(
+        &self,
+        published: &Published,
+        blocks: &BlockStore,
+        genesis: &Genesis,
+        stopped: &AtomicBool,
+    ) -> Result<(), StoreError> {
+        let lowest = || blocks.kept().iter().next();
+        while !stopped.load(Ordering::Relaxed) {
+            let free_bytes = self.dir.and_then(fullest_disk).map_or(u64::MAX, |(free_bytes, _)| free_bytes);
+            let mut usage = Usage {
+                pieces: blocks.files().sizes()?,
+                rows_bytes: published.overlay().base().block_rows_bytes(),
+                shortage_bytes: DISK_FREE_BYTES_WARNED.saturating_sub(free_bytes),
+            };
+            // Rows of blocks that are gone must not push out further blocks. A low disk cannot wait for that sweep,
+            // and the rows below a gap belong to blocks that are kept (D-28).
+            let has_gap = blocks.kept().ranges().count() > 1;
+            if usage.cut(self.bytes).is_some() && usage.shortage_bytes == 0 && !has_gap {
+                sweep_waiting(published, blocks.first(), stopped)?;
+                usage.rows_bytes = published.overlay().base().block_rows_bytes();
+            }
+            let Some(cut) = usage.cut(self.bytes).filter(|_| !stopped.load(Ordering::Relaxed)) else { break };
+            let before = lowest();
+            // The blocks before a gap can only go together.
+            prune(published, blocks, cut.max(blocks.first()).min(self.floor), genesis, stopped)?;
+            if lowest() == before {
+                break;
+            }
+            if usage.shortage_bytes > 0 {
+                tracing::warn!(first = %blocks.first(), "the disk is low, so old blocks were removed; free some space");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The space that the blocks take.
+struct Usage {
+    /// The size of each run of blocks in bytes, by the height after its last one, in ascending order.
+    pieces: Vec<(Height, u64)>,
+    rows_bytes: u64,
+    /// Free space that a low disk lacks.
+    shortage_bytes: u64,
+}
+
+impl Usage {
+    /// Returns the first block to keep, or `None` if all may stay.
+    fn cut(&self, budget_bytes: u64) -> Option<Height> {
+        let blocks_bytes: u64 = self.pieces.iter().map(|(_, bytes)| bytes).sum();
+        let used_bytes = blocks_bytes.saturating_add(self.rows_bytes);
+        let mut surplus_bytes = 0;
+        if used_bytes > budget_bytes {
+            let excess_bytes = used_bytes - budget_bytes + budget_bytes / SLACK_DIVISOR;
+            surplus_bytes = (u128::from(excess_bytes) * u128::from(blocks_bytes)).div_ceil(u128::from(used_bytes));
+        }
+        // Removed rows leave free pages in the ledger's file, so only the blocks themselves relieve the disk.
+        surplus_bytes = surplus_bytes.max(self.shortage_bytes.into());
+        let mut cut = None;
+        for (end, bytes) in &self.pieces {
+            if surplus_bytes == 0 {
+                break;
+            }
+            surplus_bytes = surplus_bytes.saturating_sub((*bytes).into());
+            cut = Some(*end);
+        }
+        cut
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
+    #[test]
+    fn a_cut_removes_enough_and_at_most_one_piece_more_d_24() {
+        for seed in 0..2_000 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let pieces: Vec<(Height, u64)> =
+                (1..=rng.random_range(1..40)).map(|end| (Height(end), rng.random_range(1..1_000_000))).collect();
+            let sum_after = |cut: u64| pieces.iter().skip(cut as usize).map(|(_, bytes)| bytes).sum::<u64>();
+            let rows_per_byte = rng.random_range(0..4);
+            let shortage_bytes = if rng.random_bool(0.3) { rng.random_range(1..=sum_after(0)) } else { 0 };
+            let usage = Usage { pieces: pieces.clone(), rows_bytes: rows_per_byte * sum_after(0), shortage_bytes };
+            let budget = rng.random_range(1..100_000_000);
+            let fits = |cut: u64, room: u64| {
+                sum_after(cut) * (1 + rows_per_byte) <= room && sum_after(0) - sum_after(cut) >= shortage_bytes
+            };
+            match usage.cut(budget) {
+                None => assert!(fits(0, budget), "seed {seed}"),
+                Some(Height(cut)) => {
+                    assert!(!fits(0, budget) && fits(cut, budget), "seed {seed}");
+                    assert!(!fits(cut - 1, budget - budget / SLACK_DIVISOR), "seed {seed}");
+                }
+            }
+        }
+    }
+}
