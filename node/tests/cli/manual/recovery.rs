@@ -92,10 +92,10 @@ fn the_real_history_is_imported_over_a_new_one_d_19() {
     let (_directory, mut reader) = running(LONG_EPOCH);
     // The new machine fetches blocks that the old one never had.
     restart_after(&mut reader, &NODES[..1], "cp -r my-node old-node && rm my-node/validator.key.history");
-    says(&mut reader, "my-node", "…signing is disabled. … Nothing needs to be done.");
+    says(&mut reader, "my-node", "…signing is disabled. … Nothing needs to be done. Its blocks …");
     blocks_go_on(&mut reader, "my-node");
     reader.kill("node-2");
-    says(&mut reader, "my-node", "… Waiting helps only while blocks are decided; otherwise follow RECOVERY.md.");
+    says(&mut reader, "my-node", "… Waiting helps only while blocks are decided; otherwise follow RECOVERY.md. Its blocks …");
     follow(&mut reader, "The real history is on another machine", "my-node");
     is_mended(&mut reader);
 }

@@ -3,7 +3,7 @@
 use super::{LONG_EPOCH, key_of};
 use serde_json::Value;
 use timecoin_harness::http::fetch;
-use timecoin_harness::{NetworkDirectory, Node, command, run, time_cli, until};
+use timecoin_harness::{NetworkDirectory, Node, command, run, until};
 
 const NAME: &str = "<b>\"Nord\" & `co`</b> שלום";
 const CONTACT: &str = "ops@example.org";
@@ -33,7 +33,7 @@ fn a_name_reaches_the_peers_stays_text_and_outlasts_an_outage_of_both_sides_n_47
     assert!(network.status("node-1", &first).contains(&in_text));
     assert!(first.get("/metrics").contains(&info));
 
-    let mut list = command(time_cli());
+    let mut list = command(env!("CARGO_BIN_EXE_time-cli"));
     list.args(["--json", "--rpc", first.rpc(), "--cookie"]).arg(network.path("node-1/data/rpc.cookie"));
     let list = run(list.arg("masternodelist")).ok().json();
     let claim = |entry: &Value| {

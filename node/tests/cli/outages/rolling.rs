@@ -39,7 +39,7 @@ impl Cluster {
 
     /// Runs the manual's command, with `more` at its end.
     fn wait_to_stop(&self, number: usize, more: &str) -> Ran {
-        let script = scripts(section(UPGRADES, "Rolling upgrade"))[0].replace("my-node/config.toml", "/dev/null");
+        let script = scripts(section(UPGRADES, "Rolling upgrade"))[0].replace("--config my-node/config.toml", "");
         let name = format!("node-{}", number + 1);
         let mut shell = super::shell(&self.network, &name, &format!("{} {more}", script.trim_end()));
         run(shell.env("TIMED_RPC__LISTEN", self.ports[number].address().to_string()))

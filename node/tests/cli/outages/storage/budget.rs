@@ -3,7 +3,7 @@
 use super::space::{BLOCKS, block_bytes, long_chain};
 use super::{Chain, Layout};
 use serde_json::json;
-use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, until};
+use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, has_programs, until};
 use timecoin_node::bounds::DISK_FREE_BYTES_MIN;
 
 const NAME: &str = "follower";
@@ -62,7 +62,7 @@ fn the_oldest_blocks_give_way_to_the_budget_and_the_rest_stays_d_24() {
 
 #[test]
 fn a_node_with_a_budget_prunes_before_a_full_disk_stops_it_or_keeps_it_from_starting_d_23() {
-    if !can_mount() {
+    if !can_mount() || !has_programs(&["nsenter"]) {
         return;
     }
     let chain = long_chain(Layout::Segments);
