@@ -3,6 +3,7 @@
 
 mod fetching;
 mod first_starts;
+mod name_servers;
 mod seed_lists;
 mod steps;
 mod stranger;

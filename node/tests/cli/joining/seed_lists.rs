@@ -51,7 +51,7 @@ impl Dns {
 }
 
 /// Returns a response with the question of `query`, and records that last a second: the seeds, or 127.0.0.1.
-fn response(query: &[u8], flags: u16, seeds: &[String]) -> Vec<u8> {
+pub(super) fn response(query: &[u8], flags: u16, seeds: &[String]) -> Vec<u8> {
     let name_bytes = query[HEADER_BYTES..].iter().position(|byte| *byte == 0).unwrap() + 1;
     let kind = query[HEADER_BYTES + name_bytes + 1];
     let text = |text: String| [&[text.len() as u8], text.as_bytes()].concat();
@@ -98,7 +98,7 @@ async fn serve(listener: TcpListener, seeds: Arc<Mutex<Vec<String>>>) {
     }
 }
 
-fn seed() -> (Node, NetworkDirectory) {
+pub(super) fn seed() -> (Node, NetworkDirectory) {
     let network = NetworkDirectory::new(1);
     (Node::start(&mut network.timed("node-1")), network)
 }

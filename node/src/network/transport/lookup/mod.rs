@@ -7,6 +7,10 @@
 //! Hickory knows only the hosts file and the system's main DNS servers. A host name for which it has no prompt answer
 //! also goes to the [system's resolver](system), which knows multicast DNS and the servers of a VPN. That one comes
 //! second, since it needs a thread for each name, waits for a dead server, and reads no TXT records.
+//!
+//! Servers count in their order, as for the C library: the first may be a company's, with names that the others lack
+//! or answer differently. Hickory either takes the fastest, or never gets past a silent one. So each server has a
+//! resolver of its own.
 
 mod system;
 mod zones;
@@ -34,6 +38,8 @@ const RESOLVER_AGE_MAX: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time without an answer after which the system's resolver is asked as well.
 const SYSTEM_DELAY: Duration = Duration::from_millis(500);
+/// Time without an answer after which the next server is asked as well. Three servers fit into [`LOOKUP_TIMEOUT`].
+const NEXT_SERVER_DELAY: Duration = Duration::from_secs(2);
 /// Maximum number of addresses behind a `/dnsaddr` name.
 const LISTED_ADDRESSES_MAX: usize = 32;
 /// Maximum number of names that are looked up for one address. Lists may name each other.
@@ -43,10 +49,13 @@ const LOOKUPS_MAX: usize = 32;
 #[derive(Default)]
 pub(super) struct Dns(Mutex<Option<Resolver>>);
 
-/// The system's DNS configuration at one time. It asks two servers at once.
+/// A resolver that asks one server.
+type Server = hickory_resolver::Resolver<Zones>;
+
+/// The system's DNS configuration at one time.
 #[derive(Clone)]
 struct Resolver {
-    inner: hickory_resolver::Resolver<Zones>,
+    servers: Vec<Server>,
     has_servers: bool,
     read_at: Instant,
 }
@@ -120,9 +129,15 @@ impl Resolver {
         let has_servers = system.is_ok();
         let local = ResolverConfig::from_name_servers(vec![NameServerConfig::udp_and_tcp(Ipv4Addr::LOCALHOST.into())]);
         let (config, options) = system.unwrap_or((local, ResolverOpts::default()));
-        let builder = hickory_resolver::Resolver::builder_with_config(config, Zones::read()).with_options(options);
-        let inner = builder.build().map_err(|error| format!("DNS cannot be set up: {error}"))?;
-        Ok(Self { inner, has_servers, read_at: Instant::now() })
+        let zones = Zones::read();
+        let build = |server: &NameServerConfig| {
+            let alone =
+                ResolverConfig::from_parts(config.domain().cloned(), config.search().to_vec(), vec![server.clone()]);
+            Server::builder_with_config(alone, zones.clone()).with_options(options.clone()).build()
+        };
+        let servers: Result<_, _> = config.name_servers().iter().map(build).collect();
+        let servers = servers.map_err(|error| format!("DNS cannot be set up: {error}"))?;
+        Ok(Self { servers, has_servers, read_at: Instant::now() })
     }
 
     /// Returns the addresses that the name in `address` stands for, or the reason why there are none.
@@ -152,7 +167,7 @@ impl Resolver {
             true => "it has no matching _dnsaddr TXT record; check the name and the peer id",
             false => "the name is unknown, or has no address of this IP version; check its spelling",
         };
-        let reason = match timeout(LOOKUP_TIMEOUT, self.query(name, address)).await {
+        let reason = match timeout(LOOKUP_TIMEOUT, self.ask_in_order(name, address)).await {
             Ok(Ok(found)) if !found.is_empty() => return Ok(found),
             Ok(Ok(_)) => no_records.to_owned(),
             Ok(Err(error)) if error.is_no_records_found() => no_records.to_owned(),
@@ -166,15 +181,33 @@ impl Resolver {
         Err(format!("the DNS lookup of {} failed: {}", name.escape_debug(), reason.replace(char::is_control, " ")))
     }
 
-    async fn query(&self, name: &str, address: &Multiaddr) -> Result<Vec<Multiaddr>, NetError> {
-        let records = match address.iter().next() {
-            Some(Protocol::Dnsaddr(_)) => self.inner.txt_lookup(format!("_dnsaddr.{name}")).await?,
-            Some(Protocol::Dns4(_)) => self.inner.ipv4_lookup(name).await?,
-            Some(Protocol::Dns6(_)) => self.inner.ipv6_lookup(name).await?,
-            _ => self.inner.lookup_ip(name).await?.into(),
-        };
-        Ok(records.answers().iter().filter_map(|record| expand(address, &record.data)).collect())
+    /// Returns the answer of the first server that has one. "No such name" is an answer, and a refusal is none.
+    async fn ask_in_order(&self, name: &str, address: &Multiaddr) -> Result<Vec<Multiaddr>, NetError> {
+        let mut unasked = self.servers.iter();
+        let mut asked = FuturesUnordered::new();
+        let mut failure = NetError::NoConnections;
+        loop {
+            if let Some(server) = unasked.next() {
+                asked.push(query(server, name, address));
+            }
+            match timeout(NEXT_SERVER_DELAY, asked.next()).await {
+                Ok(Some(Err(error))) if !error.is_no_records_found() => failure = error,
+                Ok(Some(answer)) => return answer,
+                Ok(None) => return Err(failure),
+                Err(_) => {}
+            }
+        }
     }
+}
+
+async fn query(server: &Server, name: &str, address: &Multiaddr) -> Result<Vec<Multiaddr>, NetError> {
+    let records = match address.iter().next() {
+        Some(Protocol::Dnsaddr(_)) => server.txt_lookup(format!("_dnsaddr.{name}")).await?,
+        Some(Protocol::Dns4(_)) => server.ipv4_lookup(name).await?,
+        Some(Protocol::Dns6(_)) => server.ipv6_lookup(name).await?,
+        _ => server.lookup_ip(name).await?.into(),
+    };
+    Ok(records.answers().iter().filter_map(|record| expand(address, &record.data)).collect())
 }
 
 /// Returns the addresses that the system's resolver makes of `address`, if there are any.
