@@ -26,7 +26,7 @@ use claims_file::ClaimsFile;
 use ipnet::IpNet;
 use limits::{Limits, Refusal};
 use page::{Offer, Page};
-use payer::Payer;
+use payer::{Funds, Payer};
 use payouts::{Outcome, Payouts};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -55,8 +55,8 @@ pub struct Faucet {
     file: Option<ClaimsFile>,
     waiting: Semaphore,
     payouts: Payouts,
-    /// The time of the last look at the balance, and whether the faucet was empty.
-    was_empty: tokio::sync::Mutex<Option<(Instant, bool)>>,
+    /// The time of the last look at the balance, and its result.
+    last_funds: tokio::sync::Mutex<Option<(Instant, Funds)>>,
 }
 
 impl Faucet {
@@ -74,7 +74,7 @@ impl Faucet {
             file: None,
             waiting,
             payouts: Payouts::default(),
-            was_empty: tokio::sync::Mutex::default(),
+            last_funds: tokio::sync::Mutex::default(),
         }
     }
 
@@ -89,6 +89,7 @@ impl Faucet {
     ) -> std::io::Result<()> {
         let router = Router::new()
             .route("/", get(show).post(claim))
+            .route("/readyz", get(readiness))
             .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
             .with_state(Arc::new(self));
         let service = router.into_make_service_with_connect_info::<SocketAddr>();
@@ -159,19 +160,19 @@ impl Faucet {
         lock(&self.limits)
     }
 
-    async fn is_empty(&self) -> bool {
-        let mut last = self.was_empty.lock().await;
-        if let Some((_, is_empty)) = last.filter(|(at, _)| at.elapsed() < BALANCE_AGE_MAX) {
-            return is_empty;
+    async fn funds(&self) -> Funds {
+        let mut last = self.last_funds.lock().await;
+        if let Some((_, funds)) = last.filter(|(at, _)| at.elapsed() < BALANCE_AGE_MAX) {
+            return funds;
         }
-        let is_empty = self.payer.is_empty().await;
-        *last = Some((Instant::now(), is_empty));
-        is_empty
+        let funds = self.payer.funds().await;
+        *last = Some((Instant::now(), funds));
+        funds
     }
 
-    async fn page(&self, answer: Option<&str>) -> String {
+    fn page(&self, funds: Funds, answer: Option<&str>) -> String {
         let offer = match self.payer.page {
-            _ if self.is_empty().await => Offer::Nothing,
+            _ if funds == Funds::Empty => Offer::Nothing,
             Some(_) => Offer::MoneyOrWallet,
             None => Offer::Money,
         };
@@ -193,7 +194,20 @@ fn html(status: StatusCode, page: String) -> Response {
 }
 
 async fn show(State(faucet): State<Arc<Faucet>>) -> Response {
-    html(StatusCode::OK, faucet.page(None).await)
+    let funds = faucet.funds().await;
+    // Health checks and uptime monitors also ask for the page.
+    let status = if funds == Funds::Empty { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+    html(status, faucet.page(funds, None))
+}
+
+/// Answers `timed healthcheck`.
+async fn readiness(State(faucet): State<Arc<Faucet>>) -> (StatusCode, String) {
+    let problem = match faucet.funds().await {
+        Funds::Enough => return (StatusCode::OK, "ok\n".to_owned()),
+        Funds::Empty => format!("the faucet is empty; refill it at {}\n", faucet.payer.address()),
+        Funds::Unknown => "the faucet's node does not tell the balance\n".to_owned(),
+    };
+    (StatusCode::SERVICE_UNAVAILABLE, problem)
 }
 
 /// Answers a browser with the page, and any other program with one line.
@@ -216,7 +230,7 @@ async fn claim(
     }
     let is_browser = headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     if is_browser {
-        return html(status, faucet.page(Some(&answer)).await);
+        return html(status, faucet.page(faucet.funds().await, Some(&answer)));
     }
     (status, [(CONTENT_TYPE, "text/plain; charset=utf-8".to_owned())], format!("{answer}\n"))
 }

@@ -29,6 +29,15 @@ pub struct PayerOptions {
     pub amount: Amount,
 }
 
+/// The state of the faucet's money.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Funds {
+    Enough,
+    Empty,
+    /// The node does not tell the balance.
+    Unknown,
+}
+
 /// Sends the faucet's payments.
 #[derive(Debug)]
 pub struct Payer {
@@ -82,10 +91,13 @@ impl Payer {
         self.wallet.chain().address(&self.wallet.home())
     }
 
-    /// Returns whether the node says that too little is left for a payment and its fee.
-    pub(super) async fn is_empty(&self) -> bool {
-        let balance = tokio::time::timeout(BALANCE_TIMEOUT, self.wallet.balance()).await;
-        matches!(balance, Ok(Ok(balance)) if balance.total() <= self.amount.units())
+    /// Asks the node whether enough is left for a payment and its fee.
+    pub(super) async fn funds(&self) -> Funds {
+        match tokio::time::timeout(BALANCE_TIMEOUT, self.wallet.balance()).await {
+            Ok(Ok(balance)) if balance.total() > self.amount.units() => Funds::Enough,
+            Ok(Ok(_)) => Funds::Empty,
+            _ => Funds::Unknown,
+        }
     }
 
     /// Pays `to` and waits for finality. A timeout is not an error, since the payment may still

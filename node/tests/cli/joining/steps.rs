@@ -1,6 +1,6 @@
 //! The commands that `timed validator status` prints lead from a new node to a vote.
 
-use crate::remedies::site::{LONG, SHORT, Site, command_in, time};
+use crate::remedies::site::{LONG, SHORT, Site, command_in, time, word_after};
 use timecoin_harness::{Port, Process, block_on, has_programs, http};
 use timecoin_testkit::{bond, devnet};
 
@@ -62,6 +62,27 @@ fn the_faucet_says_that_a_payment_is_not_final() {
     site.start("founder");
     let txid = answer.trim_end().rsplit(' ').next().unwrap();
     site.until(&format!("time-cli --cookie my-node/data/rpc.cookie receipt {txid}"), |it| it.contains("timereceipt1"));
+}
+
+/// Regression test: an empty faucet counted as healthy.
+#[test]
+fn a_faucet_is_healthy_only_while_it_can_pay() {
+    let (mut site, port) = (Site::with_wallet(LONG), Port::reserve());
+    site.run("umask 077; time-cli --keystore faucet.json wallet create --network devnet");
+    site.run("umask 077; time-cli --keystore faucet.json wallet show --phrase | sed -n 's/^phrase *//p' > faucet.txt");
+    let faucet = "exec timed faucet --mnemonic-file faucet.txt --rpc $TIME_CLI_RPC --cookie my-node/data/rpc.cookie";
+    let mut faucet = Process::start(&mut site.shell(&format!("{faucet} --amount 1 --listen {}", port.address())));
+    faucet.line().unwrap();
+    let check = format!("timed healthcheck --url http://{}", port.address());
+    site.until(&check, |said| said.contains("the faucet is empty"));
+    let said = site.refused(&check, 1, &["the faucet is empty"]);
+    site.refused(&format!("{check}/"), 1, &["The faucet is empty"]);
+
+    site.run(&format!("time-cli --cookie my-node/data/rpc.cookie send {} 5", word_after(&said, "refill it at ")));
+    site.until(&check, |said| said == "ready: ok");
+    site.run(&format!("{check}/"));
+    site.stop("my-node");
+    site.until(&check, |said| said == "not ready: the faucet's node does not tell the balance");
 }
 
 /// Regression test: the command lacked `--config`, and so asked another node, or none.
