@@ -88,7 +88,11 @@ pub(in crate::store) fn peek(path: &Path) -> Result<Option<StoredJournal>, Store
 /// A lock would keep the node from starting, so this reads a copy. A running node may be changing the file
 /// meanwhile, but entries have checksums, so the copy is at worst old or unreadable.
 pub(in crate::store) fn durable_head(path: &Path) -> Option<JournalHead> {
-    let path = &current_history(path);
+    durable_copy(&current_history(path))?.head
+}
+
+/// Reads a journal without its lock; see [`durable_head`].
+fn durable_copy(path: &Path) -> Option<StoredJournal> {
     // Windows syncs only files that are open for writing.
     let mut file = File::options().read(true).write(true).open(path).or_else(|_| File::open(path)).ok()?;
     let mut bytes = Vec::new();
@@ -97,7 +101,7 @@ pub(in crate::store) fn durable_head(path: &Path) -> Option<JournalHead> {
     file.sync_data().ok()?;
     let copy = InMemoryBackend::new();
     copy.set_len(bytes.len() as u64).and_then(|()| copy.write(0, &bytes)).ok()?;
-    StoredJournal::read(StoreFile::Journal, copy).ok()?.head
+    StoredJournal::read(StoreFile::Journal, copy).ok()
 }
 
 /// Exports a history to a new file and retires the original permanently.
@@ -256,10 +260,14 @@ pub(in crate::store) fn prepare(
     if head.genesis.replace(network).is_some() { Ok(()) } else { history.update(head) }
 }
 
-/// Fails if a readable history cannot be used on `network`. Changes nothing.
+/// Fails if a history cannot be read, or cannot be used on `network`. Changes nothing, and works while it is in use.
 pub(crate) fn check_history(at: &HistoryAt, network: GenesisHash) -> Result<(), StoreError> {
     let at = &at.current();
-    peek(&at.path).ok().flatten().map_or(Ok(()), |history| usable_head(&history, at, network).map(drop))
+    let history = match peek(&at.path) {
+        Err(StoreError::HistoryInUse { .. }) => durable_copy(&at.path),
+        history => history?,
+    };
+    history.map_or(Ok(()), |history| usable_head(&history, at, network).map(drop))
 }
 
 fn usable_head(history: &StoredJournal, at: &HistoryAt, network: GenesisHash) -> Result<HistoryHead, StoreError> {
