@@ -16,6 +16,7 @@ mod workers;
 pub use builder::{NodeBuilder, NodeError};
 pub(crate) use builder::{credentials_warning, keypair, random_key, read_credentials};
 pub use embedded::{NodeEvent, NodeHandle};
+pub(crate) use first_start::check_files;
 pub(crate) use workers::threads_at_start;
 
 use crate::driver::consensus::TurnError;

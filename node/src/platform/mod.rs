@@ -15,8 +15,9 @@ pub use descriptors::has_free_descriptors;
 pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
-    create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, make_public, notify_service,
-    open_files_max, ownership, present_name, processor_waits, reuse_address, thread_cpu_time,
+    create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, lacks_shell, logs_to_journal,
+    make_public, notify_service, open_files_max, ownership, present_name, processor_waits, reuse_address,
+    thread_cpu_time,
 };
 
 use std::fmt;
@@ -28,11 +29,16 @@ pub const BEHIND_CONSENSUS: i32 = 5;
 /// Niceness of threads that should run only when the CPU is otherwise idle.
 pub const BEHIND_EVERYBODY: i32 = 19;
 
-/// A state that the service manager waits for.
+/// A message to the service manager.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ServiceState {
+#[cfg_attr(windows, expect(dead_code, reason = "Windows has no systemd"))]
+pub(crate) enum ServiceState<'a> {
     Ready,
     Stopping,
+    /// A line for people.
+    Status(&'a str),
+    /// The start may take this long from now on.
+    Delayed(Duration),
 }
 
 /// The waits of a thread that was ready to run, but had no processor.

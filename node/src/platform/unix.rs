@@ -6,13 +6,16 @@ use rustix::process::{Resource, geteuid, getrlimit};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata, Permissions};
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpSocket;
 use tokio::signal::unix::{SignalKind, signal};
+
+/// Maximum length of a status line. Systemd drops a message of more than 4,096 bytes.
+const STATUS_CHARS_MAX: usize = 1_000;
 
 /// Creates a file that only its owner can read. Fails if the path exists, even as a link.
 pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
@@ -87,16 +90,43 @@ pub(crate) fn disable_huge_pages() {
 }
 
 /// Tells systemd the state of this service, if it waits for it (`Type=notify`).
-pub(crate) fn notify_service(state: ServiceState) {
+pub(crate) fn notify_service(state: ServiceState<'_>) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else { return };
     let message = match state {
-        ServiceState::Ready => "READY=1\n",
-        ServiceState::Stopping => "STOPPING=1\n",
+        ServiceState::Ready => "READY=1\n".to_owned(),
+        ServiceState::Stopping => "STOPPING=1\n".to_owned(),
+        // A line end would begin another message.
+        ServiceState::Status(text) => {
+            let line: String = text.replace(char::is_control, " ").chars().take(STATUS_CHARS_MAX).collect();
+            format!("STATUS={line}\n")
+        }
+        ServiceState::Delayed(time) => format!("EXTEND_TIMEOUT_USEC={}\n", time.as_micros()),
     };
-    let send = || UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &socket_address(&socket)?);
-    if let Err(error) = send() {
+    // The other messages are repeated, so they must neither wait for a busy systemd nor fill the log.
+    let is_awaited = matches!(state, ServiceState::Ready | ServiceState::Stopping);
+    let send = || {
+        let sender = UnixDatagram::unbound()?;
+        sender.set_nonblocking(!is_awaited)?;
+        sender.send_to_addr(message.as_bytes(), &socket_address(&socket)?)
+    };
+    if let Err(error) = send()
+        && is_awaited
+    {
         tracing::warn!(%error, "cannot notify systemd");
     }
+}
+
+/// Returns whether standard error goes to systemd's journal. The variable alone does not tell, since a program whose
+/// output is redirected inherits it too.
+pub(crate) fn logs_to_journal() -> bool {
+    let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
+    let stream = io::stderr().as_fd().try_clone_to_owned().and_then(|stream| File::from(stream).metadata());
+    stream.is_ok_and(|stream| journal == format!("{}:{}", stream.dev(), stream.ino()))
+}
+
+/// Returns whether the system has no shell, as in the container image.
+pub(crate) fn lacks_shell() -> bool {
+    !Path::new("/bin/sh").exists()
 }
 
 /// Returns the address of a path, or of a name after `@` in Linux's abstract namespace.

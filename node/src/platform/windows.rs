@@ -70,7 +70,17 @@ pub(super) fn lower_thread_priority(_niceness: i32) -> io::Result<()> {
 pub(crate) fn disable_huge_pages() {}
 
 /// Does nothing, since `timed` is a console program.
-pub(crate) fn notify_service(_state: ServiceState) {}
+pub(crate) fn notify_service(_state: ServiceState<'_>) {}
+
+/// Returns `false`, since there is no systemd.
+pub(crate) const fn logs_to_journal() -> bool {
+    false
+}
+
+/// Returns `false`, since the container image is for Linux.
+pub(crate) const fn lacks_shell() -> bool {
+    false
+}
 
 /// Notifies `requests` of Ctrl-C, Ctrl-Break, a closed console and a shutdown.
 pub(super) fn forward_stop_signals(requests: &Arc<Requests>) -> io::Result<()> {

@@ -18,6 +18,7 @@ mod progress;
 mod relaunch;
 mod role;
 mod run;
+mod service;
 mod snapshot;
 mod traffic;
 mod validator;

@@ -1,7 +1,7 @@
 //! `timed run`: runs one node until it is told to stop.
 
 use super::flags::NodeFlags;
-use super::{join, monitor, progress, role};
+use super::{join, monitor, progress, role, service};
 use crate::cli::console::{self, end_line};
 use crate::cli::devnet::write_genesis;
 use crate::cli::failure::{Failure, Misuse};
@@ -84,7 +84,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
         tracing::warn!("{advice}");
     }
     let mut node = tokio::select! {
-        node = Box::pin(builder.start()) => node?,
+        node = Box::pin(service::start(&builder)) => node?,
         () = signals.requested() => return Ok(stop_during_start(&signals)),
     };
     // Only now, so that a refused start leaves no file of a wrong network.
@@ -105,6 +105,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
             failure = logging::thread_died() => break Some(failure),
             never = monitor::run(&node.view) => match never {},
             () = node.snapshot_fetched() => {}
+            never = service::show_status(&node.view) => match never {},
             never = progress::show(&node.view, Output { json: output.json || config.log.json }) => match never {},
         }
         builder = builder.listen_as(&node);
@@ -117,6 +118,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let cause = signals.cause().or(failure.is_none().then_some("the RPC method `stop`"));
     tracing::info!(cause, "stopping");
     notify_service(ServiceState::Stopping);
+    notify_service(ServiceState::Status(""));
     // The stop itself may find that files are lost.
     let reports = node.failure.clone();
     let storage_failure = || reports.reason().filter(|reason| reason.exit == Exit::Database).map(Failure::Stopped);
@@ -133,6 +135,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
 
 fn stop_during_start(signals: &StopSignals) -> Exit {
     tracing::info!(cause = signals.cause(), "stopping");
+    notify_service(ServiceState::Status(""));
     Exit::Ok
 }
 
@@ -159,7 +162,7 @@ async fn restart(node: Node, builder: &NodeBuilder) -> Result<Node, Failure> {
     if !node.stop(RESTART_GRACE).await {
         return Err(Failure::Unclean { seconds: RESTART_GRACE.as_secs() });
     }
-    let node = builder.start().await?;
+    let node = service::start(builder).await?;
     let control = &node.view.swarm.peer_control;
     if let Err(error) = async { control.restore(changes?).await }.await {
         tracing::warn!(%error, "the peers that the operator added or banned are forgotten; repeat those calls");
