@@ -1,11 +1,16 @@
 //! `timed config`: check, show, default.
 
 use super::flags::NodeFlags;
+use super::role;
 use crate::cli::failure::Failure;
 use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
-use crate::config::{ConfigError, DEFAULT_FILE, NodeConfig, Origin, Sources, load, parse, read_genesis, rpc_access};
+use crate::config::{
+    ConfigError, DEFAULT_FILE, Description, Effective, NodeConfig, Origin, Sources, load, parse, read_genesis,
+    rpc_access,
+};
 use crate::exit::Exit;
-use crate::node::{StartError, credentials_warning, read_credentials};
+use crate::node::{StartError, check_files, credentials_warning, read_credentials};
+use crate::store::HistoryAt;
 use crate::wallet::{PrivateFileError, read_key};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -31,7 +36,8 @@ pub enum ConfigCommand {
 pub struct CheckArgs {
     /// The configuration file.
     file: PathBuf,
-    /// Treat a missing genesis file, validator key or credentials file as an error.
+    /// Check the keys, the vote history and the genesis file as a start does, also while the node runs. A missing
+    /// file is then an error. The databases are not opened.
     #[arg(long)]
     files: bool,
 }
@@ -55,8 +61,10 @@ impl CheckArgs {
         let sources = Sources { file: Some(self.file.clone()), ..Sources::default() };
         let effective = load(&sources)?;
         let config = parse(&effective)?;
-        let missing: Vec<Failure> =
-            [check_genesis(&config), check_validator_key(&config)].into_iter().filter_map(Result::err).collect();
+        let missing: Vec<Failure> = [check_genesis(&config), check_validator_key(&config), check_node_key(&config)]
+            .into_iter()
+            .filter_map(Result::err)
+            .collect();
         let mut notes = Vec::new();
         for failure in missing {
             if self.files || !is_missing(&failure) {
@@ -70,6 +78,9 @@ impl CheckArgs {
                 result => drop(result?),
             }
             notes.extend(credentials_warning(&file));
+        }
+        if self.files {
+            check_start(&effective, &config)?;
         }
         notes.iter().for_each(|note| output.note(note));
         let value = json!({"file": self.file, "valid": true, "notes": notes});
@@ -89,6 +100,25 @@ fn check_validator_key(config: &NodeConfig) -> Result<(), Failure> {
         read_key(file)?;
     }
     Ok(())
+}
+
+fn check_node_key(config: &NodeConfig) -> Result<(), Failure> {
+    match read_key(&config.node_key_file) {
+        // The start creates this key, but does not replace a link.
+        Err(PrivateFileError::Missing(path)) if !path.is_symlink() => Ok(()),
+        read => Ok(read.map(drop)?),
+    }
+}
+
+/// Fails if a start would find that the files do not belong together.
+fn check_start(effective: &Effective, config: &NodeConfig) -> Result<(), Failure> {
+    let network = Description::read(&config.genesis)?.file;
+    role::check(effective, config, &network.genesis)?;
+    let key = config.validator_key_file.as_deref().map(read_key).transpose()?;
+    let history = key.zip(config.history_file.clone()).map(|(key, path)| HistoryAt { path, key: key.public() });
+    let checkpoints = [config.checkpoints.clone(), network.checkpoints].concat();
+    let now_ms = crate::clock::date().millis();
+    Ok(check_files(&config.data_dir, history.as_ref(), &network.genesis, &checkpoints, now_ms)?)
 }
 
 const fn is_missing(failure: &Failure) -> bool {
