@@ -3,19 +3,25 @@
 //! A terminal can be paused or closed, and a disk can be full. Each standard stream therefore has a
 //! bounded queue and a thread that writes it. Lines that do not fit or cannot be written are
 //! dropped and counted.
+//!
+//! Systemd's journal takes every line as information, unless it begins with a priority such as `<3>`.
 
 use super::json_log;
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
+use crate::cli::remedy::completed;
 use crate::exit::Exit;
 use crate::metrics::LOG_LINES_DROPPED;
+use crate::platform::{ServiceState, logs_to_journal, notify_service};
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
-use tracing::Level;
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
 
 /// Maximum number of bytes that wait for one stream.
 const QUEUE_BYTES_MAX: usize = 1024 * 1024;
@@ -73,13 +79,42 @@ impl Queue {
     }
 }
 
-/// Standard error for the log. Each call of `write` takes one whole line.
-pub struct Log;
+/// Returns the start of a line of this level on standard error: its priority in the journal, or nothing.
+pub fn priority(level: Level) -> &'static str {
+    static IS_JOURNAL: LazyLock<bool> = LazyLock::new(logs_to_journal);
+    match level {
+        Level::ERROR if *IS_JOURNAL => "<3>",
+        Level::WARN if *IS_JOURNAL => "<4>",
+        _ => "",
+    }
+}
+
+/// Returns `text` with the [`priority`] before each of its lines.
+fn with_priority(level: Level, text: &[u8]) -> Vec<u8> {
+    let lines: Vec<&[u8]> =
+        text.split_inclusive(|byte| *byte == b'\n').flat_map(|line| [priority(level).as_bytes(), line]).collect();
+    lines.concat()
+}
+
+/// Standard error for the log's events of one level. Each call of `write` takes one whole event.
+pub struct Log(pub Level);
+
+impl MakeWriter<'_> for Log {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        Self(self.0)
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Self {
+        Self(*event.level())
+    }
+}
 
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         close_line(ERASE);
-        STDERR.push(line);
+        STDERR.push(with_priority(self.0, line));
         Ok(line.len())
     }
 
@@ -137,13 +172,15 @@ pub fn finish(output: Output, result: Result<Exit, Failure>) -> Exit {
     flush();
     result.unwrap_or_else(|failure| {
         let exit = failure.exit();
+        notify_service(ServiceState::Status(&completed(&failure)));
         if is_json_log() && !output.json {
-            let fields = [("exit", Some(exit.code().to_string())), ("hint", failure.hint())];
-            last_words(json_log::line(Level::ERROR, &crate::cli::remedy::completed(&failure), &fields));
+            let fields =
+                [("exit", Some(exit.code().to_string())), ("hint", failure.hint().map(|hint| completed(&hint)))];
+            last_words(&json_log::line(Level::ERROR, &completed(&failure), &fields));
             return exit;
         }
         let failure = Arc::new(failure);
-        let print = move || _ = output.failure(&crate::cli::remedy::completed(&failure), exit, failure.hint());
+        let print = move || _ = print_failure(output, &failure);
         match std::thread::Builder::new().spawn(print.clone()) {
             Ok(printing) => wait_until(|| printing.is_finished()),
             Err(_) => print(),
@@ -152,9 +189,20 @@ pub fn finish(output: Output, result: Result<Exit, Failure>) -> Exit {
     })
 }
 
-/// Writes the queues and then a line on standard error, within a time limit.
-pub fn last_words(line: String) {
-    STDERR.push(line);
+/// Prints the error with which a command ends, and returns its exit code. It blocks if standard error does.
+pub fn print_failure(output: Output, failure: &Failure) -> ExitCode {
+    let priority = priority(Level::ERROR);
+    let mut message = completed(failure);
+    if !output.json {
+        message = message.replace('\n', &format!("\n{priority}"));
+    }
+    let _ = io::stderr().write_all(priority.as_bytes());
+    output.failure(&message, failure.exit(), failure.hint().map(|hint| completed(&hint)))
+}
+
+/// Writes the queues and then an error on standard error, within a time limit.
+pub fn last_words(line: &str) {
+    STDERR.push(with_priority(Level::ERROR, line.as_bytes()));
     flush();
 }
 

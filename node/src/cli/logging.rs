@@ -23,7 +23,7 @@ static DEAD_THREAD: LazyLock<crate::failure::Failure> = LazyLock::new(Default::d
 
 /// Starts logging to standard error.
 pub fn start(log: &LogConfig) -> Result<(), Failure> {
-    let format = tracing_subscriber::fmt().with_env_filter(filter(&log.filter)).with_writer(|| Log);
+    let format = tracing_subscriber::fmt().with_env_filter(filter(&log.filter)).with_writer(Log(Level::INFO));
     let started = if log.json {
         let format = format.json().event_format(JsonLines).with_filter_reloading();
         let handle = format.reload_handle();
@@ -70,7 +70,8 @@ fn log_panics() {
     std::panic::set_hook(Box::new(move |panic| {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("unnamed");
-        if is_panic_caught() || (name == "main" && !console::is_json_log()) {
+        let is_plain = !console::is_json_log() && console::priority(Level::ERROR).is_empty();
+        if is_panic_caught() || (name == "main" && is_plain) {
             return previous(panic);
         }
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
@@ -79,7 +80,12 @@ fn log_panics() {
         if name == "main" {
             // The process ends, so the line must not wait in a queue.
             let trace = trace.as_ref().map(ToString::to_string);
-            return console::last_words(json_log::line(Level::ERROR, &text, &[("backtrace", trace)]));
+            let line = if console::is_json_log() {
+                json_log::line(Level::ERROR, &text, &[("backtrace", trace)])
+            } else {
+                format!("{text}\n{}", trace.unwrap_or_default())
+            };
+            return console::last_words(&line);
         }
         let backtrace = trace.map(tracing::field::display);
         tracing::error!(target: "timecoin_node::cli::timed::logging", backtrace, "{text}"); // the released target

@@ -7,7 +7,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | messages | `remedy`, `failure`, `json_log`, `console`, `logging` |
+//! | messages | `installation`, `remedy`, `failure`, `json_log`, `console`, `logging` |
 //! | kept for released programs | `client`, [`account`] |
 //! | commands | `devnet`, `faucet`, `dev`, `timed` |
 
@@ -20,6 +20,7 @@ mod failure;
 // Public only for `testnet faucet`.
 #[doc(hidden)]
 pub mod faucet;
+mod installation;
 mod json_log;
 mod logging;
 mod remedy;
@@ -82,14 +83,14 @@ fn run_to_exit(output: Output, workload: Workload, command: impl Future<Output =
     hide_caught_panics();
     let runtime = match workload.runtime() {
         Ok(runtime) => runtime,
-        Err(source) => return fail(output, &Failure::Runtime(source)),
+        Err(source) => return console::print_failure(output, &Failure::Runtime(source)),
     };
     let result = runtime.block_on(command);
     // Leftover tasks, such as a blocking read, must not keep the process alive.
     runtime.shutdown_background();
     match result {
         Ok(exit) => output::checked(exit).into(),
-        Err(failure) => fail(output, &failure),
+        Err(failure) => console::print_failure(output, &failure),
     }
 }
 
@@ -114,8 +115,4 @@ fn hide_caught_panics() {
             print(panic);
         }
     }));
-}
-
-fn fail(output: Output, failure: &Failure) -> ExitCode {
-    output.failure(&remedy::completed(failure), failure.exit(), failure.hint())
 }

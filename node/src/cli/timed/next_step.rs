@@ -4,7 +4,8 @@
 
 use super::init::shell_word;
 use super::join::kind_name;
-use crate::cli::program::{program, quoted};
+use crate::cli::program::quoted;
+use crate::cli::remedy::installation;
 use crate::config::{Description, NodeConfig};
 use crate::wallet::{Keystore, format_time, read_address, state_beside};
 use serde_json::Value;
@@ -36,7 +37,7 @@ pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<Strin
     let (file, mut command) = wallet_file(&chain, key)?;
     if !file.exists() {
         let kind = kind_name(chain.network().kind);
-        let other = if command == program("time-cli") {
+        let other = if command == installation().time_cli() {
             ""
         } else {
             " If this network has replaced that of your default wallet, move that instead (\"Wallets\" in RELAUNCH.md)."
@@ -78,9 +79,9 @@ fn wallet_file(chain: &Chain, key: &Path) -> Option<(PathBuf, String)> {
     let own = key.with_file_name(format!("wallet-{:.8}.json", chain.network().genesis_hash.to_string()));
     let default = std::env::home_dir()?.join(".timecoin").join("wallet.json");
     if !own.exists() && (!default.exists() || serves(&default, chain)) {
-        return Some((default, program("time-cli")));
+        return Some((default, installation().time_cli()));
     }
-    let command = format!("{} --keystore {}", program("time-cli"), shell_word(&own));
+    let command = format!("{} --keystore {}", installation().time_cli(), shell_word(&own));
     Some((own, command))
 }
 
