@@ -8,6 +8,7 @@ use crate::cli::devnet::{
     Devnet, EPOCH_BLOCKS, NodeKeys, dev_address, funded_keys, genesis_file, node_directory, phrase_file, write_genesis,
 };
 use crate::cli::failure::{Failure, Misuse};
+use crate::cli::installation::timed_for;
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
 use crate::config::{Description, bootstrap_list, public_description};
@@ -284,7 +285,7 @@ impl NewNode {
             lines.push(format!("Start it with: {}", start_command(&self.config)));
             lines.push(format!(
                 "Then ask for the next step: {} validator status --config {}",
-                program("timed"),
+                timed_for(&self.config),
                 shell_word(&self.config)
             ));
             lines.join("\n")
@@ -340,7 +341,7 @@ fn start_command(config: &Path) -> String {
     if is_service && Path::new(SERVICE_UNIT).exists() {
         return "sudo systemctl enable --now timed".to_owned();
     }
-    format!("{} --config {}", program("timed"), shell_word(config))
+    format!("{} --config {}", timed_for(config), shell_word(config))
 }
 
 pub(super) fn shell_word(path: &Path) -> String {
