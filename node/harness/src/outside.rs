@@ -118,10 +118,11 @@ fn why_broken(name: &str) -> Option<String> {
 
 fn debian_package(program: &str) -> &str {
     match program {
+        "ip" => "iproute2",
         "node" => "nodejs",
         "promtool" => "prometheus",
         "script" => "bsdutils",
-        "setpriv" => "util-linux",
+        "nsenter" | "setpriv" => "util-linux",
         "sha256sum" => "coreutils",
         "ssh-keygen" => "openssh-client",
         "zbarimg" => "zbar-tools",

@@ -21,6 +21,7 @@ mod release;
 mod remedies;
 mod replay;
 mod run;
+mod service;
 mod shop;
 mod stopped_node;
 mod stored_files;

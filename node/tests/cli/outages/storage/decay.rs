@@ -259,9 +259,11 @@ fn a_service_manager_is_notified_through_an_abstract_socket() {
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
     socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     Node::start(chain.validator().env("NOTIFY_SOCKET", format!("@{name}"))).stop("-TERM");
-    for expected in ["READY=1\n", "STOPPING=1\n"] {
-        let mut message = [0; 64];
+    let messages = std::iter::repeat_with(|| {
+        let mut message = [0; 4_096];
         let length = socket.recv(&mut message).unwrap();
-        assert_eq!(&message[..length], expected.as_bytes());
-    }
+        String::from_utf8_lossy(&message[..length]).into_owned()
+    });
+    let states: Vec<String> = messages.filter(|message| !message.starts_with("STATUS=")).take(2).collect();
+    assert_eq!(states, ["READY=1\n", "STOPPING=1\n"]);
 }
