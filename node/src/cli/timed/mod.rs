@@ -19,6 +19,7 @@ mod relaunch;
 mod restart_window;
 mod role;
 mod run;
+mod service;
 mod snapshot;
 mod traffic;
 mod validator;
