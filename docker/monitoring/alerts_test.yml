@@ -3,6 +3,9 @@
 # In each test a fault begins after five minutes. No alert may fire before it, and only the right
 # one afterwards. Tests of per-node alerts include a second node that is healthy all the time.
 # The node `other` is of a second network. The fire drill causes the critical alerts with real events.
+#
+# The tests run with Prometheus 2 and 3. Only version 2 includes a sample at the very start of a range,
+# so no expectation may depend on such a sample.
 rule_files: [alerts.yml]
 evaluation_interval: 30s
 tests:
@@ -397,7 +400,7 @@ tests:
       - { series: 'timecoin_own_weight_units{instance="good"}', values: '6000 _x4 5000x10 4000x84' }
     promql_expr_test:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
-      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{ labels: '{alertname="LosingWeight", instance="bad"}', value: 1 }] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [{ labels: '{alertname="LosingWeight", instance="bad"}', value: 1 }] }
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [] }
 
   - name: MissedBlocks
