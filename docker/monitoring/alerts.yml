@@ -29,6 +29,24 @@ groups:
               timecoin_heard_weight_units * on (instance) group_left (network, genesis_hash) timecoin:node
               unless on (instance) timecoin_blocks_behind > 10))
 
+      # The name and contact of each validator, as most nodes report them. Only annotations read them:
+      # as labels of an alert, they would restart it with every change.
+      - record: timecoin:claim
+        expr: >-
+          topk by (genesis_hash, validator) (1, count by (genesis_hash, validator, name, contact) (
+            timecoin_validator_info * on (instance) group_left (genesis_hash) timecoin:node))
+
+      # The date of each archive's last block, plus a quarter of the time for which every node keeps
+      # blocks. A target that does not answer keeps its date, unless it was last seen as no archive.
+      # The six hours only bridge an outage of Prometheus, since the rule renews its own series.
+      - record: timecoin:archive_due
+        expr: >-
+          max by (instance, network, genesis_hash) (
+            (timecoin_block_timestamp_seconds + timecoin_retention_min_seconds / 4 and timecoin_archive == 1)
+            * on (instance) group_left (network, genesis_hash) timecoin:node
+            or on (instance) topk by (instance) (1, last_over_time(timecoin:archive_due[6h]))
+            and on (instance) up{job="timed"} == 0 unless on (instance) last_over_time(timecoin_archive[6h]) == 0)
+
       - alert: NoQuorum
         expr: >-
           max by (network, genesis_hash) (
@@ -39,11 +57,20 @@ groups:
         annotations:
           summary: Too few validators of {{ $labels.network }} are reachable, so no payment becomes final
           description: Bring back validators until more than two thirds of the voting weight is online.
-          # Up to ten validators, each with its node if this Prometheus has watched it.
+          # Up to ten validators, or the one that the alert names. Each has its node if this Prometheus has
+          # watched it. Names and contacts are foreign text: `%q` keeps them within their quotes, and the
+          # closing word keeps right-to-left letters from taking the next key's digits along.
           missing: &missing >-
-            {{ range $at, $one := printf "topk(10, timecoin:missing{genesis_hash=%q})" $labels.genesis_hash | query | sortByLabel "name" }}
+            {{ $only := "" }}{{ with $labels.name }}{{ $only = printf "and on (validator) timecoin_validator_missing{name=%q}" . }}{{ end }}
+            {{- range $at, $one := printf "topk(10, timecoin:missing{genesis_hash=%q} %s)" $labels.genesis_hash $only | query | sortByLabel "name" }}
             {{- if $at }}, {{ end }}{{ $one.Labels.name }}
             {{- with printf "last_over_time(timecoin_own_validator_info{validator=%q}[1d])" $one.Labels.validator | query }} ({{ . | first | label "instance" }}){{ end }}
+            {{- with printf "timecoin:claim{genesis_hash=%q, validator=%q}" $labels.genesis_hash $one.Labels.validator | query }}
+            {{- $claim := (first .).Labels }}{{ $key := printf "%.12s" $claim.validator }} [
+            {{- if ne $key $one.Labels.name }}key {{ $key }}, {{ end }}
+            {{- with $claim.name }}name {{ printf "%q" . }}, {{ end }}
+            {{- with $claim.contact }}contact {{ printf "%q" . }}, {{ end }}unverified]
+            {{- end }}
             {{- end }}
 
       # A node reports an old block, and the greatest height stands still by the clock of Prometheus.
@@ -155,6 +182,29 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is {{ $value }} blocks behind and is not catching up'
           description: Run `timed healthcheck`, and look at its connection, disk and CPU on the dashboard My node. Clients see old balances until it has caught up.
+
+      # The date alone decides, unless a node that has peers and is level with them shows that the chain
+      # stands still. An archive whose blocks' dates outrun the clock is catching up, and so outruns pruning.
+      - alert: ArchiveBehind
+        expr: >-
+          timecoin:archive_due < time()
+          unless timecoin:archive_due >= on (genesis_hash) group_left () max by (genesis_hash) (
+            timecoin_block_timestamp_seconds * on (instance) group_left (genesis_hash) timecoin:node
+            unless on (instance) (timecoin_blocks_behind > 1 or timecoin_health{check="peers"} == 0))
+          unless on (instance) deriv(timecoin_block_timestamp_seconds[2m]) > 1.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The archive {{ $labels.instance }} is off or behind, and its peers may soon prune blocks that it lacks
+          description: Start it, or run `timed healthcheck` there. Blocks that all its peers have pruned are lost to it.
+
+      - alert: ArchiveIncomplete
+        expr: last_over_time(timecoin_health{check="archive"}[90s]) * on (instance) group_left (network, genesis_hash) timecoin:node == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The archive {{ $labels.instance }} lacks old blocks
+          description: "`timed healthcheck --verbose` says how to get them. Until then, it cannot show the payments in them."
 
       - alert: ClockWrong
         expr: abs(timecoin_clock_offset_seconds) * on (instance) group_left (network, genesis_hash) timecoin:node > 1
@@ -281,6 +331,7 @@ groups:
         annotations:
           summary: The validator {{ $labels.name }} is not voting
           description: The log of the watching node has the reason under this name. Check the validator's node, or tell its operator.
+          missing: *missing
 
       - alert: UpgradeNeeded
         expr: timecoin_upgrade_needed * on (instance) group_left (network, genesis_hash) timecoin:node == 1

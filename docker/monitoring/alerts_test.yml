@@ -62,6 +62,46 @@ tests:
               description: Bring back validators until more than two thirds of the voting weight is online.
               missing: 222 (b), berlin
 
+  - name: Names stay text beside their keys, and neither restart nor double an alert when they appear, differ or change
+    interval: 30s
+    input_series:
+      - *a
+      - *b
+      - { series: 'timecoin_build_info{instance="c", network="devnet", genesis_hash="1"}', values: '1x100' }
+      - *other
+      - *target
+      - { series: 'timecoin_health{instance="a", check="margin"}', values: '1x10 0x20' }
+      - { series: 'timecoin_watched_up{instance="a", name="berlin"}', values: '1x10 0x20' }
+      - { series: 'timecoin_heard_weight_units{instance="a"}', values: '2x30' }
+      - { series: 'timecoin_validator_missing{instance="a", validator="111111111111ff", name="berlin"}', values: '_x11 1x20' }
+      - { series: 'timecoin_validator_missing{instance="a", validator="222222222222ff", name="222222222222"}', values: '_x11 1x20' }
+      - { series: 'timecoin_validator_missing{instance="a", validator="333333333333ff", name="333333333333"}', values: '_x11 1x20' }
+      - { series: 'timecoin_validator_info{instance="a", validator="111111111111ff", contact="ops@example.org"}', values: '1x30' }
+      - { series: 'timecoin_validator_info{instance="a", validator="222222222222ff", name="old"}', values: '_x12 1x20' }
+      - { series: 'timecoin_validator_info{instance="b", validator="222222222222ff", name="old"}', values: '_x12 1 stale' }
+      - { series: 'timecoin_validator_info{instance="b", validator="222222222222ff", name="<b>\"$1 {{ 1 }} \u202eשלום", contact="x"}', values: '_x13 1x20' }
+      - { series: 'timecoin_validator_info{instance="c", validator="222222222222ff", name="<b>\"$1 {{ 1 }} \u202eשלום", contact="x"}', values: '_x14 1x20' }
+      - { series: 'timecoin_validator_info{instance="other", validator="333333333333ff", name="of another network"}', values: '1x30' }
+    alert_rule_test:
+      - alertname: ThinMargin
+        eval_time: 7m30s
+        exp_alerts:
+          - exp_labels: { severity: critical, network: devnet, genesis_hash: "1" }
+            exp_annotations:
+              summary: One more failure stops the network devnet
+              description: Bring back the missing validators. Until then, restart or upgrade no other one.
+              missing: >-
+                222222222222 [name "<b>\"$1 {{ 1 }} \u202eשלום", contact "x", unverified], 333333333333,
+                berlin [key 111111111111, contact "ops@example.org", unverified]
+      - alertname: WatchedValidatorDown
+        eval_time: 7m30s
+        exp_alerts:
+          - exp_labels: { severity: warning, network: devnet, genesis_hash: "1", name: berlin }
+            exp_annotations:
+              summary: The validator berlin is not voting
+              description: The log of the watching node has the reason under this name. Check the validator's node, or tell its operator.
+              missing: berlin [key 111111111111, contact "ops@example.org", unverified]
+
   - name: NoBlocks
     interval: 30s
     input_series:
@@ -300,6 +340,85 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [{ labels: '{alertname="NodeBehind", instance="bad"}', value: 1 }] }
+
+  - name: ArchiveBehind for one that is stuck and one that is off for hours, but not for one that is level or no archive any more
+    interval: 1m
+    input_series:
+      - { series: 'timecoin_build_info{instance="level", network="devnet", genesis_hash="1"}', values: '1x420' }
+      - { series: 'timecoin_archive{instance="level"}', values: '1x420' }
+      - { series: 'timecoin_retention_min_seconds{instance="level"}', values: '7200x420' }
+      - { series: 'timecoin_block_timestamp_seconds{instance="level"}', values: '0+60x420' }
+      - { series: 'timecoin_build_info{instance="stuck", network="devnet", genesis_hash="1"}', values: '1x420' }
+      - { series: 'timecoin_archive{instance="stuck"}', values: '1x420' }
+      - { series: 'timecoin_retention_min_seconds{instance="stuck"}', values: '7200x420' }
+      - { series: 'timecoin_block_timestamp_seconds{instance="stuck"}', values: '0+60x5 300x40 300+600x3 3060+60x369' }
+      - &off_up { series: 'up{job="timed", instance="off"}', values: '1x5 0x420' }
+      - &off_network { series: 'timecoin_build_info{instance="off", network="devnet", genesis_hash="1"}', values: '1x5 stale' }
+      - &off_archive { series: 'timecoin_archive{instance="off"}', values: '1x5 stale' }
+      - &off_retention { series: 'timecoin_retention_min_seconds{instance="off"}', values: '7200x5 stale' }
+      - &off_date { series: 'timecoin_block_timestamp_seconds{instance="off"}', values: '0+60x5 stale' }
+      - { series: 'up{job="timed", instance="former"}', values: '1x5 0x420' }
+      - { series: 'timecoin_build_info{instance="former", network="devnet", genesis_hash="1"}', values: '1x5 stale' }
+      - { series: 'timecoin_archive{instance="former"}', values: '1x3 0 0 stale' }
+      - { series: 'timecoin_retention_min_seconds{instance="former"}', values: '7200x5 stale' }
+      - { series: 'timecoin_block_timestamp_seconds{instance="former"}', values: '0+60x5 stale' }
+    promql_expr_test:
+      - { expr: &behind 'count by (instance, genesis_hash) (ALERTS{alertname="ArchiveBehind", alertstate="firing"})', eval_time: 35m, exp_samples: [] }
+      - expr: *behind
+        eval_time: 37m
+        exp_samples: [&off { labels: '{instance="off", genesis_hash="1"}', value: 1 }, { labels: '{instance="stuck", genesis_hash="1"}', value: 1 }]
+      # The stuck one is still 33 minutes behind, but catches up.
+      - { expr: *behind, eval_time: 48m, exp_samples: [*off] }
+      - { expr: *behind, eval_time: 7h, exp_samples: [*off] }
+
+  - name: ArchiveBehind does not fire while the chain is halted, but once it goes on
+    interval: 1m
+    input_series:
+      - *off_up
+      - *off_network
+      - *off_archive
+      - *off_retention
+      - *off_date
+      - *a
+      - { series: 'timecoin_archive{instance="a"}', values: '1x70' }
+      - { series: 'timecoin_retention_min_seconds{instance="a"}', values: '7200x70' }
+      - { series: 'timecoin_block_timestamp_seconds{instance="a"}', values: '0+60x10 600x49 3660+60x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="ArchiveBehind"}', eval_time: 60m, exp_samples: [] }
+      - { expr: *behind, eval_time: 65m, exp_samples: [*off] }
+
+  - name: ArchiveBehind goes by the date if no node knows the state of its chain
+    interval: 1m
+    input_series:
+      - *off_up
+      - *off_network
+      - *off_archive
+      - *off_retention
+      - *off_date
+      - *a
+      - { series: 'timecoin_block_timestamp_seconds{instance="a"}', values: '300x40' }
+      - { series: 'timecoin_health{instance="a", check="peers"}', values: '0x40' }
+      - *b
+      - { series: 'timecoin_block_timestamp_seconds{instance="b"}', values: '300x40' }
+      - { series: 'timecoin_blocks_behind{instance="b"}', values: '0+60x40' }
+      - *other
+      - { series: 'timecoin_block_timestamp_seconds{instance="other"}', values: '300x40' }
+    promql_expr_test:
+      - { expr: *behind, eval_time: 35m, exp_samples: [] }
+      - { expr: *behind, eval_time: 37m, exp_samples: [*off] }
+
+  - name: ArchiveIncomplete, until it has the blocks
+    interval: 30s
+    input_series:
+      - *bad
+      - *good
+      - *target
+      - { series: 'timecoin_health{instance="bad", check="archive"}', values: '_x10 0x20 stale' }
+      - { series: 'timecoin_health{instance="good", check="history"}', values: '1x40' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="ArchiveIncomplete", instance="bad"}', value: 1 }] }
+      - { expr: 'ALERTS', eval_time: 18m, exp_samples: [] }
 
   - name: ClockWrong
     interval: 30s

@@ -30,7 +30,7 @@ pub fn alerts() -> Vec<(String, String)> {
 #[test]
 fn every_alert_is_explained_and_has_a_test_in_which_it_fires() {
     let (guide, tests, names) = (read("ALERTS.md"), read("alerts_test.yml"), names());
-    assert!((10..=21).contains(&names.len()), "{} alerts: few enough to be taken seriously?", names.len());
+    assert!((10..=23).contains(&names.len()), "{} alerts: few enough to be taken seriously?", names.len());
     for name in &names {
         assert!(guide.contains(&format!("\n### {name}\n")), "ALERTS.md does not explain {name}");
         assert!(tests.contains(&format!("alertname=\"{name}\"")), "alerts_test.yml has no case in which {name} fires");

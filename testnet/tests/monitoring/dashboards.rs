@@ -354,7 +354,7 @@ fn every_panel_says_what_it_shows_and_what_to_do() {
         assert!(panel.about.len() > 60 && panel.about.ends_with('.'), "{}: {}", panel.title, panel.about);
         assert!(!panel.queries.is_empty(), "{}", panel.title);
     }
-    assert!((35..=48).contains(&panels.len()), "{} panels: readable at a glance?", panels.len());
+    assert!((35..=49).contains(&panels.len()), "{} panels: readable at a glance?", panels.len());
 }
 
 #[test]

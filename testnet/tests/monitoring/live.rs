@@ -85,7 +85,8 @@ async fn start_cluster(nodes: usize, directory: &Path) -> Cluster {
     let init = format!("init --validators {nodes} --block-time 500 --epoch-blocks 10 --output");
     assert!(output(command(timed()).args(init.split(' ')).arg(&directory)).status.success());
     let key = timecoin_node::wallet::read_key(&directory.join("node-1/validator.key")).unwrap();
-    let options = options(nodes, &directory, 10, Some(&format!("metrics.watch=first={}", key.public())));
+    let mut options = options(nodes, &directory, 10, Some(&format!("metrics.watch=first={}", key.public())));
+    options.settings.push("validator.name=one of them".to_owned());
     Cluster::start(&ClusterOptions { block_time_ms: 500, ..options }).await.unwrap()
 }
 

@@ -81,8 +81,8 @@ fn missing_validators_are_those_of_the_best_connected_node_with_their_nodes() {
     if !has_prometheus() {
         return;
     }
-    let missing = |instance, key: &str| {
-        series("timecoin_validator_missing", instance, &format!(r#"validator="{key}",name="{key}""#), ALWAYS_1)
+    let missing = |instance, key: &str, name: &str| {
+        series("timecoin_validator_missing", instance, &format!(r#"validator="{key}",name="{name}""#), ALWAYS_1)
     };
     let mut input = [node("best", "a", true), node("isolated", "a", true), node("down", "a", false)].concat();
     for (instance, heard) in [("best", "7x600"), ("isolated", ALWAYS_1)] {
@@ -90,12 +90,50 @@ fn missing_validators_are_those_of_the_best_connected_node_with_their_nodes() {
         input.push(series("timecoin_voting_weight_units", instance, "", "9x600"));
         input.push(series("timecoin_ready", instance, "", ALWAYS_1));
     }
-    input.extend([missing("isolated", "k1"), series("timecoin_own_validator_info", "down", r#"validator="k2""#, ENDS)]);
+    input.extend([
+        missing("isolated", "k1", "k1"),
+        series("timecoin_own_validator_info", "down", r#"validator="k2""#, ENDS),
+    ]);
     assert_shows("network", "Missing validators", &input, &[(r#"{who="none"}"#, 0)]);
-    input.extend([missing("best", "k2"), missing("best", "k3")]);
-    let watched = r#"{validator="k2",name="k2",instance="down",who="down k2"}"#;
-    let unwatched = r#"{validator="k3",name="k3",who=" k3"}"#;
+    input.extend([missing("best", "k2", "berlin"), missing("best", "333333333333ff", "333333333333")]);
+    let watched = r#"{validator="k2",short="k2",name="berlin",instance="down",who="down berlin k2 "}"#;
+    let unwatched = r#"{validator="333333333333ff",short="333333333333",who="  333333333333 "}"#;
     assert_shows("network", "Missing validators", &input, &[(watched, 1), (unwatched, 1)]);
+}
+
+#[test]
+fn a_validator_is_shown_once_with_its_key_and_the_name_that_most_nodes_of_its_network_report() {
+    if !has_prometheus() {
+        return;
+    }
+    const NAME: &str = r#"<b>\"$1 {{name}} \u202eשלום"#;
+    let mut input =
+        [node("a1", "a", true), node("a2", "a", true), node("a3", "a", true), node("b1", "b", true)].concat();
+    for metric in ["timecoin_heard_weight_units", "timecoin_voting_weight_units", "timecoin_ready"] {
+        input.push(series(metric, "a1", "", ALWAYS_1));
+    }
+    for key in ["111111111111", "222222222222"] {
+        let validator = format!(r#"validator="{key}ff""#);
+        input.push(series("timecoin_validator_participation_ratio", "a1", &validator, ALWAYS_1));
+        input.push(series("timecoin_validator_missing", "a1", &format!(r#"{validator},name="{key}""#), ALWAYS_1));
+    }
+    for (instance, key, name) in [
+        ("a1", "111111111111", "old"),
+        ("a2", "111111111111", NAME),
+        ("a3", "111111111111", NAME),
+        ("a1", "222222222222", ""),
+        ("b1", "222222222222", "of another network"),
+    ] {
+        let labels = format!(r#"validator="{key}ff",name="{name}",contact="{instance}""#);
+        input.push(series("timecoin_validator_info", instance, &labels, ALWAYS_1));
+    }
+    let named = format!(r#"validator="111111111111ff",short="111111111111",claim="“{NAME}”""#);
+    let unnamed = r#"validator="222222222222ff",short="222222222222""#;
+    let lines = [format!("{{{named}}}"), format!("{{{unnamed}}}")];
+    assert_shows("network", "Blocks signed in time", &input, &[(&lines[0], 1), (&lines[1], 1)]);
+    let tiles =
+        [format!(r#"{{{named},who="  111111111111 “{NAME}”"}}"#), format!(r#"{{{unnamed},who="  222222222222 "}}"#)];
+    assert_shows("network", "Missing validators", &input, &[(&tiles[0], 1), (&tiles[1], 1)]);
 }
 
 #[test]

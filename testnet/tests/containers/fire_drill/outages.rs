@@ -4,10 +4,12 @@ use super::faults::{Disk, Upload, close_firewall, open_firewall};
 use super::site::Site;
 use crate::containers::cluster::PERIOD;
 use crate::containers::engine::{edit, run};
+use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use timecoin_harness::{WAIT_TIMEOUT, output};
+use timecoin_harness::{WAIT_TIMEOUT, output, poll};
 
+const OVERVIEW: &str = include_str!("../../../../docker/monitoring/grafana/dashboards/network.json");
 const VALIDATORS: [&str; 4] = ["node-1", "node-2", "node-3", "node-4"];
 
 #[track_caller]
@@ -25,12 +27,32 @@ async fn a_stopped_validator_is_named_and_a_removed_follower_is_not() {
     site.compose("up -d --scale follower=0");
     let event = Instant::now();
     site.compose("stop node-4");
+    assert_panel_and_alert_name(&site, "node-4").await;
     let page = site.arrives("NodeDown", "node-4", event).await;
     assert_eq!(page.labels["network"], "devnet");
     let remedy = Instant::now();
     assert_says(&site.follow("NodeDown"), &["stopping"]);
     site.ends(&page, remedy).await;
     site.assert_only(&["NodeDown node-4"]);
+}
+
+/// Checks that a stopped validator's name stands beside its key. The alert is still pending; a long drill awaits it.
+async fn assert_panel_and_alert_name(site: &Site, node: &str) {
+    let own = format!(r#"last_over_time(timecoin_own_validator_info{{instance="{node}"}}[5m])"#);
+    let own = site.until(&own, WAIT_TIMEOUT).await;
+    let key = &own.split_once("validator=\"").unwrap().1[..12];
+    let genesis = site.compose("exec -T node-1 time-cli getblockhash 0");
+    let overview: Value = serde_json::from_str(OVERVIEW).unwrap();
+    let panel = overview["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == "Missing validators");
+    let query = panel.unwrap()["targets"][0]["expr"].as_str().unwrap().replace("$genesis", &genesis);
+    assert_says(&site.until(&format!("({query}) > 0"), WAIT_TIMEOUT).await, &[&format!("{key} “{node}”")]);
+
+    let url = format!("http://{}:9090/api/v1/alerts", site.cluster.address);
+    let named = json!(format!(r#"{key} ({node}) [name "{node}", unverified]"#)).to_string();
+    poll(|| {
+        let alerts = run(Command::new("curl").args(["--silent", &url]));
+        if alerts.contains(&named) { Ok(()) } else { Err(format!("no {named} in {alerts}")) }
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,7 +150,7 @@ async fn long_a_validator_is_away_until_its_weight_has_faded() {
     site.up().await;
     let event = Instant::now();
     site.compose("stop node-4");
-    let page = site.arrives("ThinMargin", "(node-4)", event).await;
+    let page = site.arrives("ThinMargin", r#"(node-4) [name "node-4""#, event).await;
     let faded = r#"timecoin_voting_weight_units - 3 * timecoin_own_weight_units <= 1"#;
     site.until(&format!("count_over_time(({faded})[1m:5s]) > 10"), 3 * WAIT_TIMEOUT).await;
     site.until("count(timecoin_ready == 1) == 3", WAIT_TIMEOUT).await;
@@ -136,6 +158,23 @@ async fn long_a_validator_is_away_until_its_weight_has_faded() {
     assert_says(&site.follow("ThinMargin").to_lowercase(), &["one more failure stops the network"]);
     site.ends(&page, remedy).await;
     site.assert_only(&["ThinMargin", "NodeDown node-4"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "part of the fire drill"]
+async fn long_an_archive_is_off_while_the_chain_goes_on() {
+    let site = Site::create(&["--epoch-blocks", "10"]).await;
+    let name = "TIMED_VALIDATOR__NAME: node-4\n";
+    edit(&site.cluster.path("docker/cluster.yaml"), name, &format!("{name}      TIMED_NODE__ARCHIVE: 'true'\n"));
+    site.up().await;
+    site.until("timecoin:archive_due", WAIT_TIMEOUT).await;
+    let event = Instant::now();
+    site.compose("stop node-4");
+    let page = site.arrives("ArchiveBehind", "node-4", event).await;
+    let remedy = Instant::now();
+    site.follow("ArchiveBehind");
+    site.ends(&page, remedy).await;
+    site.assert_only(&["ArchiveBehind node-4", "NodeDown node-4", "ThinMargin"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
