@@ -51,7 +51,11 @@ services:
   node-1:
     <<: *node
     command: run --config /keys/cluster/node-1/config.toml
-    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-1, TIME_CLI_COOKIE: /data/node-1/rpc.cookie}
+    environment:
+      <<: *public
+      TIMED_VALIDATOR__NAME: node-1
+      TIMED_NODE__DATA_DIR: /data/node-1
+      TIME_CLI_COOKIE: /data/node-1/rpc.cookie
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_1:-24121}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_1:-24123}:24103
@@ -59,7 +63,11 @@ services:
   node-2:
     <<: *node
     command: run --config /keys/cluster/node-2/config.toml
-    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-2, TIME_CLI_COOKIE: /data/node-2/rpc.cookie}
+    environment:
+      <<: *public
+      TIMED_VALIDATOR__NAME: node-2
+      TIMED_NODE__DATA_DIR: /data/node-2
+      TIME_CLI_COOKIE: /data/node-2/rpc.cookie
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_2:-24131}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_2:-24133}:24103
@@ -67,7 +75,11 @@ services:
   node-3:
     <<: *node
     command: run --config /keys/cluster/node-3/config.toml
-    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-3, TIME_CLI_COOKIE: /data/node-3/rpc.cookie}
+    environment:
+      <<: *public
+      TIMED_VALIDATOR__NAME: node-3
+      TIMED_NODE__DATA_DIR: /data/node-3
+      TIME_CLI_COOKIE: /data/node-3/rpc.cookie
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_3:-24141}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_3:-24143}:24103
@@ -75,7 +87,11 @@ services:
   node-4:
     <<: *node
     command: run --config /keys/cluster/node-4/config.toml
-    environment: {<<: *public, TIMED_NODE__DATA_DIR: /data/node-4, TIME_CLI_COOKIE: /data/node-4/rpc.cookie}
+    environment:
+      <<: *public
+      TIMED_VALIDATOR__NAME: node-4
+      TIMED_NODE__DATA_DIR: /data/node-4
+      TIME_CLI_COOKIE: /data/node-4/rpc.cookie
     ports:
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_RPC_PORT_4:-24151}:24101
       - ${TIMECOIN_ADDRESS:-127.0.0.1}:${TIMECOIN_WEB_PORT_4:-24153}:24103

@@ -19,6 +19,9 @@ services:
       TIMED_NETWORK__EXTERNAL:
       # For a validator: /keys/validator.key.
       TIMED_VALIDATOR__KEY_FILE:
+      # The validator's name, and a way to reach its operator. Both are public.
+      TIMED_VALIDATOR__NAME:
+      TIMED_VALIDATOR__CONTACT:
     ports:
       # Other nodes. 0.0.0.0 lets them connect from outside.
       - ${TIMECOIN_PEER_ADDRESS:-127.0.0.1}:${TIMECOIN_PEER_PORT:-24100}:24100/tcp

@@ -8,6 +8,7 @@ services:
     stop_grace_period: 30s
     environment:
       TIMED_NODE__ARCHIVE:
+      TIMED_NODE__PRUNE:
       TIMED_NODE__KEEP_EPOCHS:
       TIMED_NETWORK__RESERVED:
       TIMED_NETWORK__RESERVED_ONLY:

@@ -93,6 +93,8 @@ def wrong_values_are_refused() -> None:
         ("validators={A_1}", "validators"),
         ("replicas=2", "replicas"),
         ("settings.TIMED_VALIDATOR__HISTORY_FILE=/data/h", "remove this setting"),
+        ("settings.TIMED_VALIDATOR__NAME=a", "under operators"),
+        ("operators.a.mail=a", "mail"),
     ]:
         refused(text, "helm", "template", CHART, *VALUES, f"--set={value}")
     refused("--set-file genesis", "helm", "template", CHART, VALUES[0])
@@ -100,6 +102,9 @@ def wrong_values_are_refused() -> None:
     Path("numbers.yaml").write_text("settings: {TIMED_MEMPOOL__BYTES_MAX: 300000000}")
     rendered = run("helm", "template", CHART, *VALUES, "--values=numbers.yaml", "--set=storage.className=ssd")
     assert '"300000000"' in rendered and 'storageClassName: "ssd"' in rendered, rendered
+    Path("names.yaml").write_text("""{validators: [a, b], operators: {a: {name: '"$(HOME)" {{ 1 }}'}}}""")
+    rendered = run("helm", "template", CHART, *VALUES, "--values=names.yaml")
+    assert re.findall(r"TIMED_VALIDATOR__NAME, value: (.*)}", rendered) == [r'"\"$$(HOME)\" {{ 1 }}"'], rendered
 
 
 def each_pod_has_its_own_keys_and_serves_metrics() -> None:
@@ -260,6 +265,8 @@ def check(work: Path, stack: ExitStack) -> None:
     passed("each has started again")
     page.follow("Join an existing network")
     await_payment("berlin")
+    settings = inside("berlin", "timed", "config", "show")
+    assert all(value in settings for value in ["Berlin", "ops@example.org", "5GB"]), settings
     a_second_replica_does_not_start(kubelet)
     passed("a second release has joined, and a second replica has not")
     page.follow("Remove")

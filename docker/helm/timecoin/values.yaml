@@ -5,6 +5,8 @@ genesis: ""
 
 # Names of the validators. Each needs a Secret of its name, with `validator.key` and `node.key`.
 validators: []
+# The public name and contact of a validator, as in `berlin: {name: Berlin, contact: ops@example.org}`.
+operators: {}
 # With false, validators start as followers, so that `timed history` can open their vote histories.
 voting: true
 # Number of nodes without a validator key.
@@ -12,7 +14,7 @@ followers: 0
 # With true, followers serve wallets on port 24104 of their Service, and are ready by its /readyz.
 publicRpc: false
 
-# Settings of all nodes, as in `TIMED_LOG__FORMAT: json`. `$(POD_NAME)` stands for the pod's name.
+# Settings of all nodes, as in `TIMED_NODE__PRUNE: 5GB`. `$(POD_NAME)` stands for the pod's name.
 settings: {}
 
 storage:

@@ -95,6 +95,10 @@ spec:
             - {name: TIMED_NODE__KEY_FILE, value: /keys/$(POD_NAME)/node.key}
             {{- if $values.voting }}
             - {name: TIMED_VALIDATOR__KEY_FILE, value: /keys/$(POD_NAME)/validator.key}
+            {{- /* Kubernetes would expand `$(NAME)`, and reads `$$` as `$`. */}}
+            {{- range $field, $text := get ($values.operators | default dict) .name | default dict }}
+            - {name: TIMED_VALIDATOR__{{ upper $field }}, value: {{ replace "$" "$$" $text | toJson }}}
+            {{- end }}
             {{- end }}
             - {name: TIMED_VALIDATOR__HISTORY_FILE, value: /history/validator.key.history}
             {{- end }}
@@ -112,6 +116,9 @@ spec:
             {{- $_ := set $settings $name (concat $hosts $own | join ",") }}
             {{- end }}
             {{- range $name, $value := $settings }}
+            {{- if regexMatch "^TIMED_VALIDATOR__(NAME|CONTACT)$" $name }}
+            {{- fail (printf "settings.%s: each validator has its own; set it under operators" $name) }}
+            {{- end }}
             {{- if regexMatch "^(POD_NAME|TIMED_VALIDATOR__.*|TIMED_NODE__(KEY_FILE|GENESIS|DATA_DIR))$" $name }}
             {{- fail (printf "settings.%s: the chart places each node's keys and files; remove this setting" $name) }}
             {{- end }}

@@ -57,13 +57,14 @@ mod tests {
     }
 
     #[test]
-    fn each_validator_has_a_service_with_its_own_configuration_data_and_port() {
+    fn each_validator_has_a_service_with_its_own_name_configuration_data_and_port() {
         let text = file(Some(100), Some(200), Some(20));
         assert!(text.contains("--separate-hosts --epoch-blocks 20 --block-time 200 --validators 100\n"));
         for (number, port) in [(1, 24_121), (5, 24_161), (100, 25_111)] {
             let service = format!(
                 "\n  node-{number}:\n    <<: *node\n    command: run --config /keys/cluster/node-{number}/config.toml\n    \
-                 environment: {{<<: *public, TIMED_NODE__DATA_DIR: /data/node-{number}, TIME_CLI_COOKIE: /data/node-{number}/rpc.cookie}}\n    ports:\n      \
+                 environment:\n      <<: *public\n      TIMED_VALIDATOR__NAME: node-{number}\n      \
+                 TIMED_NODE__DATA_DIR: /data/node-{number}\n      TIME_CLI_COOKIE: /data/node-{number}/rpc.cookie\n    ports:\n      \
                  - ${{TIMECOIN_ADDRESS:-127.0.0.1}}:${{TIMECOIN_RPC_PORT_{number}:-{port}}}:24101\n      \
                  - ${{TIMECOIN_ADDRESS:-127.0.0.1}}:${{TIMECOIN_WEB_PORT_{number}:-{}}}:24103\n",
                 port + 2
