@@ -11,13 +11,14 @@ const GUIDE: &str = include_str!("../../../docker/CLUSTER.md");
 const PAGE: &str = concat!(include_str!("../../../docker/NODE.md"), include_str!("../../../docker/README.md"));
 
 /// Parts of commands, and what their blocks must show.
-const EXPECTED: [(&str, &str); 7] = [
+const EXPECTED: [(&str, &str); 8] = [
     ("curl -d", "TIME sent to"),
     ("time-cli bond", "final"),
     ("validator status", "epoch"),
     ("db verify", "all files are in order"),
-    ("history export", "the vote history is in /keys/moved.history"),
+    ("history export", "the vote history is in /tmp/moved.history"),
     ("history import", "/keys/moved.history is removed"),
+    ("wait-to-stop", "all four are new"),
     ("timecoin dev", "final in"),
 ];
 
@@ -32,8 +33,11 @@ fn prepare(block: &str) -> String {
         let status = status.replace("exec", "exec -T");
         return format!("{block}until {status} | grep 'epoch [0-9]'; do sleep 0.2; done");
     }
+    if block.contains("wait-to-stop") {
+        return rolling_restarts(&block.replace(NEEDS_IMAGE, ""));
+    }
     if !block.contains("$MULTIADDR") {
-        return block.replace(NEEDS_IMAGE, "");
+        return with_checks_of_the_key(block);
     }
     let ask = "docker/compose cluster exec -T node-1 time-cli";
     let published = format!(
@@ -47,6 +51,50 @@ fn prepare(block: &str) -> String {
         "{published}\nexport TIMECOIN_NETWORK=timecoin-cluster_default\n{block}\
              docker/compose node logs | grep 'has the pinned hash'\ndocker/compose node down --volumes; rm docker/.env"
     )
+}
+
+/// Returns a script in which the loop of `block` restarts no validator while one is off, and otherwise all.
+fn rolling_restarts(block: &str) -> String {
+    let impatient = block.replace("--timeout 300", "--timeout 2");
+    let ids = "docker compose ps --all --quiet node-1 node-2 node-3 node-4";
+    // The single node has a bond, and would make up for the stopped validator.
+    format!(
+        "old=$({ids})
+        docker compose -f docker/node.yaml stop; docker compose stop node-4
+        {impatient}
+        test \"$({ids})\" = \"$old\"
+        docker compose up -d --wait; docker compose -f docker/node.yaml up -d --wait
+        {block}
+        {ids} | grep -vFc \"$old\" | grep -x 4 && echo all four are new"
+    )
+}
+
+/// Adds checks to the blocks that copy or move the validator key. Other blocks stay as they are.
+fn with_checks_of_the_key(block: &str) -> String {
+    let node = "docker compose -f docker/node.yaml";
+    let public = "grep -o '[0-9a-f]\\{64\\}'";
+    let is_same_key = format!(
+        "{node} exec -T my-node timed keys | grep \"$(timed keys --validator-key validator.key | {public} || echo no key)\""
+    );
+    if block.contains("cp my-node:/keys/validator.key") {
+        return format!(
+            "{block}{is_same_key}; test $(stat -c %a validator.key) = 600; rm validator.key
+            {node} exec -T my-node timed config show | grep -c 'Berlin\\|ops@example.org' | grep -x 2"
+        );
+    }
+    if block.contains("history export") {
+        return format!("{block}{node} run --rm -T my-node history show | grep 'it was exported'");
+    }
+    if block.contains("history import") {
+        // New volumes stand for another machine. Without its history, a validator would begin with signing disabled.
+        return format!(
+            "{node} down --volumes; sed -i /TIMED_VALIDATOR__/d docker/.env; {node} up -d --wait
+            {block}{is_same_key}; test ! -e moved.history
+            until {node} exec -T my-node timed validator status | grep 'epoch [0-9]\\|This node votes'; do sleep 0.2; done
+            {node} logs | grep -c 'signing is disabled' | grep -x 0"
+        );
+    }
+    block.to_owned()
 }
 
 /// Returns a script that recreates the container of `run_line` twice, and compares its wallet and validator key. The
