@@ -55,13 +55,15 @@ fn prepare(block: &str) -> String {
 
 /// Returns a script in which the loop of `block` restarts no validator while one is off, and otherwise all.
 fn rolling_restarts(block: &str) -> String {
-    let impatient = block.replace("--timeout 300", "--timeout 2");
+    // Long enough for the four blocks after which the command would agree.
+    let impatient = block.replace("--timeout 300", "--timeout 15");
     let ids = "docker compose ps --all --quiet node-1 node-2 node-3 node-4";
-    // The single node has a bond, and would make up for the stopped validator.
+    // The single node has a bond, and could make up for the stopped validator.
     format!(
         "old=$({ids})
         docker compose -f docker/node.yaml stop; docker compose stop node-4
-        {impatient}
+        ({impatient}) < /dev/null 2>&1 | tee refusal
+        grep 'Do not stop.*not voting.*node-4' refusal
         test \"$({ids})\" = \"$old\"
         docker compose up -d --wait; docker compose -f docker/node.yaml up -d --wait
         {block}
@@ -86,12 +88,15 @@ fn with_checks_of_the_key(block: &str) -> String {
         return format!("{block}{node} run --rm -T my-node history show | grep 'it was exported'");
     }
     if block.contains("history import") {
-        // New volumes stand for another machine. Without its history, a validator would begin with signing disabled.
+        // Without its history, a validator would sign too, but only after an epoch.
+        let start = format!("{node} up");
+        let show = format!("{node} run --rm -T my-node history show | grep 'signing  *enabled'");
+        let block = block.replace(&start, &format!("{show}\n{start}"));
+        // New volumes stand for another machine.
         return format!(
             "{node} down --volumes; sed -i /TIMED_VALIDATOR__/d docker/.env; {node} up -d --wait
             {block}{is_same_key}; test ! -e moved.history
-            until {node} exec -T my-node timed validator status | grep 'epoch [0-9]\\|This node votes'; do sleep 0.2; done
-            {node} logs | grep -c 'signing is disabled' | grep -x 0"
+            until {node} exec -T my-node timed validator status | grep 'epoch [0-9]\\|This node votes'; do sleep 0.2; done"
         );
     }
     block.to_owned()
