@@ -31,7 +31,9 @@ fn the_default_file_says_what_the_code_does() {
 #[test]
 fn the_default_file_has_every_key_and_a_comment_for_each_section() {
     let enable = |text: String, key: &str| text.replace(&format!("\n#{key}"), &format!("\n{key}"));
-    let text = ["prune", "reserved", "peers", "name", "contact", "credentials", "public"].into_iter().fold(DEFAULT_FILE.to_owned(), enable);
+    let text = ["prune", "reserved", "peers", "name", "contact", "credentials", "public"]
+        .into_iter()
+        .fold(DEFAULT_FILE.to_owned(), enable);
     let (_directory, sources) = file_with(&text);
     let effective = load(&sources).unwrap();
     for key in KEYS {

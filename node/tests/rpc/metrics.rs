@@ -153,7 +153,9 @@ async fn the_reference_describes_every_metric_as_it_is() {
     add_absent_validator(&node, Weight(2));
     let address = serve_with(&node, registry).await;
     let shown = shown(&get(address, "/metrics").await.body);
-    let documented = documented();
+    // Names come from peers, so this family has no sample here. `outages::names` compares its labels with the reference.
+    let unlabelled = |(name, kind, about): Row| (name.replace("_info{validator,name,contact}", "_info"), kind, about);
+    let documented: BTreeSet<Row> = documented().into_iter().map(unlabelled).collect();
     let missing: Vec<String> =
         shown.difference(&documented).map(|(name, kind, about)| format!("| `{name}` | {kind} | {about} |\n")).collect();
     assert!(missing.is_empty(), "missing in METRICS.md:\n{}", missing.concat());

@@ -95,7 +95,11 @@ fn the_real_history_is_imported_over_a_new_one_d_19() {
     says(&mut reader, "my-node", "…signing is disabled. … Nothing needs to be done. Its blocks …");
     blocks_go_on(&mut reader, "my-node");
     reader.kill("node-2");
-    says(&mut reader, "my-node", "… Waiting helps only while blocks are decided; otherwise follow RECOVERY.md. Its blocks …");
+    says(
+        &mut reader,
+        "my-node",
+        "… Waiting helps only while blocks are decided; otherwise follow RECOVERY.md. Its blocks …",
+    );
     follow(&mut reader, "The real history is on another machine", "my-node");
     is_mended(&mut reader);
 }

@@ -22,6 +22,7 @@ fn a_name_reaches_the_peers_stays_text_and_outlasts_an_outage_of_both_sides_n_47
         NAME.replace('"', "\\\"")
     );
     until("the name", || [&first, &fourth].iter().all(|node| node.get("/metrics").contains(&info)));
+    assert!(include_str!("../../../docs/METRICS.md").contains("`timecoin_validator_info{validator,name,contact}`"));
     let in_text = format!("{} \"<b>'Nord' & 'co'</b> שלום\"\u{200e} (contact \"{CONTACT}\")", &key[..12]);
     assert!(network.status("node-4", &fourth).contains(&format!(" Its peers know it as {in_text}.")));
     assert_eq!(first.get("/metrics").matches("\ntimecoin_peer_versions{").count(), 1);
