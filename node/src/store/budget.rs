@@ -1,16 +1,17 @@
 //! Prunes by size, as Bitcoin Core does (`SPEC.md` D-24).
 //!
 //! A limit in epochs must allow for spam, and so leaves an idle network with hours of history in room for months. With
-//! a *budget*, the oldest blocks go only when the blocks and their index rows exceed it, or when the disk is low.
+//! a *budget*, the oldest blocks go only when the blocks and their index rows exceed it, or when their disk is low.
 //!
 //! The size of the rows is estimated from their number, and is charged to the blocks in proportion to their own size.
 //! That is wrong for a chain whose load has changed, so pruning measures again after each cut.
 
+use super::StoreError;
 use super::blocks::BlockStore;
+use super::disks::free_beside_blocks;
 use super::ledger::published::Published;
 use super::ledger::sweep::sweep_waiting;
 use super::prune::prune;
-use super::{StoreError, fullest_disk};
 use crate::bounds::DISK_FREE_BYTES_WARNED;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +27,7 @@ pub(super) struct Budget<'a> {
     pub(super) bytes: u64,
     /// The first block that stays in any case.
     pub(super) floor: Height,
-    /// The data directory, whose disks must not be low.
+    /// The data directory. The disk of its blocks must not be low.
     pub(super) dir: Option<&'a Path>,
 }
 
@@ -41,7 +42,7 @@ impl Budget<'_> {
     ) -> Result<(), StoreError> {
         let lowest = || blocks.kept().iter().next();
         while !stopped.load(Ordering::Relaxed) {
-            let free_bytes = self.dir.and_then(fullest_disk).map_or(u64::MAX, |(free_bytes, _)| free_bytes);
+            let free_bytes = self.dir.and_then(free_beside_blocks).unwrap_or(u64::MAX);
             let mut usage = Usage {
                 pieces: blocks.files().sizes()?,
                 rows_bytes: published.overlay().base().block_rows_bytes(),

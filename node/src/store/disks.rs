@@ -27,6 +27,11 @@ pub(crate) fn fullest_disk(dir: &Path) -> Option<(u64, PathBuf)> {
     disks_of(dir).into_iter().filter_map(|path| Some((free_bytes(&path)?, path))).min()
 }
 
+/// Returns the free bytes on the disk of the blocks, which is the only one that their removal relieves.
+pub(super) fn free_beside_blocks(dir: &Path) -> Option<u64> {
+    free_bytes(&dir.join(SEGMENT_FOLDER)).or_else(|| free_bytes(&dir.join(StoreFile::Blocks.name())))
+}
+
 /// Returns the path of the reserve. Pruning must write to the ledger before it frees any space.
 pub(super) fn reserve_of(dir: &Path) -> PathBuf {
     link_target(&dir.join(StoreFile::Ledger.name())).with_extension("reserve")

@@ -61,10 +61,8 @@ impl CheckArgs {
         let sources = Sources { file: Some(self.file.clone()), ..Sources::default() };
         let effective = load(&sources)?;
         let config = parse(&effective)?;
-        let missing: Vec<Failure> = [check_genesis(&config), check_validator_key(&config), check_node_key(&config)]
-            .into_iter()
-            .filter_map(Result::err)
-            .collect();
+        let missing: Vec<Failure> =
+            [check_genesis(&config), check_validator_key(&config)].into_iter().filter_map(Result::err).collect();
         let mut notes = Vec::new();
         for failure in missing {
             if self.files || !is_missing(&failure) {
@@ -80,7 +78,8 @@ impl CheckArgs {
             notes.extend(credentials_warning(&file));
         }
         if self.files {
-            check_start(&effective, &config)?;
+            check_node_key(&config)?;
+            notes.extend(check_start(&effective, &config)?);
         }
         notes.iter().for_each(|note| output.note(note));
         let value = json!({"file": self.file, "valid": true, "notes": notes});
@@ -110,15 +109,21 @@ fn check_node_key(config: &NodeConfig) -> Result<(), Failure> {
     }
 }
 
-/// Fails if a start would find that the files do not belong together.
-fn check_start(effective: &Effective, config: &NodeConfig) -> Result<(), Failure> {
+/// Fails if a start would find that the files do not belong together. Returns a note if the start needs a validator
+/// key that the file lacks, which is no error, since a flag or a variable may name it.
+fn check_start(effective: &Effective, config: &NodeConfig) -> Result<Option<String>, Failure> {
     let network = Description::read(&config.genesis)?.file;
-    role::check(effective, config, &network.genesis)?;
+    let note = role::check(effective, config, &network.genesis).err().map(|_| {
+        "the data directory belongs to a validator, but this file names no key; the start fails unless a flag or a \
+         variable names one"
+            .to_owned()
+    });
     let key = config.validator_key_file.as_deref().map(read_key).transpose()?;
     let history = key.zip(config.history_file.clone()).map(|(key, path)| HistoryAt { path, key: key.public() });
     let checkpoints = [config.checkpoints.clone(), network.checkpoints].concat();
     let now_ms = crate::clock::date().millis();
-    Ok(check_files(&config.data_dir, history.as_ref(), &network.genesis, &checkpoints, now_ms)?)
+    check_files(&config.data_dir, history.as_ref(), &network.genesis, &checkpoints, now_ms)?;
+    Ok(note)
 }
 
 const fn is_missing(failure: &Failure) -> bool {

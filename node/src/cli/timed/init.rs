@@ -12,7 +12,8 @@ use crate::cli::installation::timed_for;
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
 use crate::config::{
-    Description, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, public_description, retention, size_bytes,
+    Description, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_description, retention,
+    size_bytes,
 };
 use crate::exit::Exit;
 use crate::node::StartError;
@@ -176,13 +177,15 @@ impl InitArgs {
             return Ok(());
         }
         let present = load(&Sources { file: Some(config.to_owned()), ..Sources::default() })?;
+        parse(&present)?;
         let line = match &self.prune {
             Some(size) if retention(&present) != size_bytes(size).map(Retention::Bytes) => format!("prune = {size:?}"),
             None if !present.settings.node.archive => "archive = true".to_owned(),
             _ => return Ok(()),
         };
         Err(Failure::input(format!(
-            "{} exists already and lacks the line {line}, so nothing was changed; write it under [node] yourself",
+            "{} exists already and lacks the line {line}, so nothing was changed; write it under [node] yourself, in \
+             place of any other prune, keep_epochs or archive",
             config.display()
         )))
     }

@@ -23,13 +23,16 @@ use timecoin_client::{Client, RpcFailure};
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::decode_trusted;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::validator::{Height, Weight};
+use timecoin_protocol::validator::{Height, ValidatorIndex, Weight};
 
 /// Interval between two looks at the node.
 const POLL: Duration = Duration::from_millis(200);
 /// Distance from the first block that this command sees as undecided to the first whose signatures count. That block
 /// may have had its votes already, and so may the next, if this node lags by one.
 const STALE_BLOCKS: u64 = 2;
+const NEEDED: &str = "this validator has a third of the voting weight or more, now or in the next epoch, so payments wait \
+                      while it is off, whoever else votes";
+const NO_EVIDENCE: &str = "too few new blocks have shown who votes";
 
 /// Arguments of `validator wait-to-stop`.
 #[derive(Clone, Debug, Args)]
@@ -129,14 +132,18 @@ impl Watch<'_> {
         let Some(own) = status.validator else {
             return Ok(Some(Window::Impossible("this node has no validator key, so it never votes".to_owned())));
         };
-        if !status.synced {
-            (self.first_fresh, self.judged) = (None, None);
-            return Ok(Some(Window::Closed("this node is behind the network, or has no peers".to_owned())));
-        }
-        if self.judged == Some(tip) {
+        if status.synced && self.judged == Some(tip) {
             return Ok(None);
         }
         let listed: Vec<Listed> = ask(&client, "masternodelist", json!([])).await?;
+        if !status.synced {
+            (self.first_fresh, self.judged) = (None, None);
+            // One of two validators has no peer while the other is off, and need not wait to hear that it is needed.
+            if !is_quorum_without(&members(listed, &[]), &own, |_| true) {
+                return Ok(Some(Window::Impossible(NEEDED.to_owned())));
+            }
+            return Ok(Some(Window::Closed("this node is behind the network, or has no peers".to_owned())));
+        }
         let first_fresh = *self.first_fresh.get_or_insert(Height(consensus.height.0.saturating_add(STALE_BLOCKS)));
         // A block carries all signatures for its parent, whereas its own commit may have only the first quorum. The
         // list has the numbers of this epoch's signers.
@@ -149,22 +156,51 @@ impl Watch<'_> {
         if ask::<ConsensusInfo>(&client, "getconsensusinfo", json!([])).await?.epoch != consensus.epoch {
             return Ok(None);
         }
-        let member = |Listed { node, name, contact }: Listed| {
-            let profile = Profile { name: name.unwrap_or_default(), contact: contact.unwrap_or_default() }.checked();
-            Member {
-                key: node.validator.key,
-                label: key_and_profile(&node.validator.key, profile.as_ref()),
-                weights: [if node.index.is_some() { node.validator.weight } else { Weight(0) }, node.next_weight],
-                is_present: node.index.map_or(node.connected, |index| signers.contains(&index)),
-            }
-        };
         let is_first_look = self.judged.replace(tip).is_none();
-        Ok(match judge(&listed.into_iter().map(member).collect::<Vec<_>>(), &own) {
+        let is_off = |listed: &&Listed| listed.node.index.is_some() && !listed.node.connected;
+        let off: Vec<String> = listed.iter().filter(is_off).map(Listed::label).collect();
+        Ok(match judge(&members(listed, &signers), &own) {
             window @ Window::Impossible(_) => Some(window),
             window if has_evidence => Some(window),
-            _ => is_first_look.then(|| Window::Closed("too few new blocks have shown who votes".to_owned())),
+            _ if !is_first_look => None,
+            _ if off.is_empty() => Some(Window::Closed(NO_EVIDENCE.to_owned())),
+            _ => Some(Window::Closed(format!("{NO_EVIDENCE}; not connected: {}", list(off)))),
         })
     }
+}
+
+impl Listed {
+    fn label(&self) -> String {
+        let [name, contact] = [&self.name, &self.contact].map(|text| text.clone().unwrap_or_default());
+        key_and_profile(&self.node.validator.key, Profile { name, contact }.checked().as_ref())
+    }
+}
+
+/// Returns the listed validators, of which those with the numbers of `signers` are present.
+fn members(listed: Vec<Listed>, signers: &[ValidatorIndex]) -> Vec<Member> {
+    let member = |listed: Listed| {
+        let node = &listed.node;
+        Member {
+            key: node.validator.key,
+            label: listed.label(),
+            weights: [if node.index.is_some() { node.validator.weight } else { Weight(0) }, node.next_weight],
+            is_present: node.index.map_or(node.connected, |index| signers.contains(&index)),
+        }
+    };
+    listed.into_iter().map(member).collect()
+}
+
+/// Returns whether the members that `count`, without `own`, are a quorum in this epoch and the next.
+fn is_quorum_without(members: &[Member], own: &PublicKey, counts: fn(&Member) -> bool) -> bool {
+    let mut totals = [0_u128; 2];
+    let mut others = [0_u128; 2];
+    for member in members {
+        for ((total, other), weight) in totals.iter_mut().zip(&mut others).zip(member.weights) {
+            *total += u128::from(weight.0);
+            *other += if member.key != *own && counts(member) { u128::from(weight.0) } else { 0 };
+        }
+    }
+    totals.iter().zip(others).all(|(total, other)| 3 * other > 2 * total)
 }
 
 /// Decides whether the validator `own` can stop.
@@ -172,28 +208,13 @@ fn judge(members: &[Member], own: &PublicKey) -> Window {
     let Some(this) = members.iter().find(|member| member.key == *own && member.weights[0].0 > 0) else {
         return Window::Impossible("this validator has no vote in this epoch; see `timed validator status`".to_owned());
     };
-    let is_quorum_without_own = |counts: fn(&Member) -> bool| {
-        let mut totals = [0_u128; 2];
-        let mut others = [0_u128; 2];
-        for member in members {
-            for ((total, other), weight) in totals.iter_mut().zip(&mut others).zip(member.weights) {
-                *total += u128::from(weight.0);
-                *other += if member.key != *own && counts(member) { u128::from(weight.0) } else { 0 };
-            }
-        }
-        totals.iter().zip(others).all(|(total, other)| 3 * other > 2 * total)
-    };
-    if !is_quorum_without_own(|_| true) {
-        return Window::Impossible(
-            "this validator has a third of the voting weight or more, now or in the next epoch, so payments wait while \
-             it is off, whoever else votes"
-                .to_owned(),
-        );
+    if !is_quorum_without(members, own, |_| true) {
+        return Window::Impossible(NEEDED.to_owned());
     }
     if !this.is_present {
         return Window::Closed("this validator does not vote; see `timed validator status`".to_owned());
     }
-    if is_quorum_without_own(|member| member.is_present) {
+    if is_quorum_without(members, own, |member| member.is_present) {
         return Window::Open;
     }
     let absent =

@@ -63,10 +63,10 @@ methods![
     },
 ];
 
-/// A validator.
+/// A current or upcoming validator.
 // The released `ListedMasternode` cannot gain a field.
 #[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
+#[schemars(rename = "Masternode")]
 struct NamedMasternode {
     #[serde(flatten)]
     listed: ListedMasternode,

@@ -70,11 +70,22 @@ fn each_of_four_validators_may_stop_in_turn_but_none_while_another_is_off() {
     });
     let stopped = cluster.wait_to_stop(3, "--timeout 1 --json");
     assert_eq!((stopped.code, stopped.json()["can_stop"].as_bool()), (1, Some(false)));
+
+    // Without a quorum, no block shows who votes.
+    cluster.stop_node(2);
+    timecoin_harness::until("the keys of those that are off", || {
+        let said = cluster.wait_to_stop(0, "--timeout 2").out;
+        said.split_once("not connected: ").is_some_and(|(_, keys)| keys.contains(&key[..12]))
+    });
 }
 
 #[test]
 fn a_validator_that_the_network_needs_is_told_so_without_waiting() {
     // The harness ends a command that runs for as long as this timeout.
-    let refused = Cluster::start(3).wait_to_stop(0, "--timeout 86400");
-    assert!(refused.code == 2 && refused.err.contains("a third of the voting weight"), "{}", refused.err);
+    let mut pair = Cluster::start(2);
+    pair.stop_node(1);
+    for cluster in [Cluster::start(3), pair] {
+        let refused = cluster.wait_to_stop(0, "--timeout 86400");
+        assert!(refused.code == 2 && refused.err.contains("a third of the voting weight"), "{}", refused.err);
+    }
 }

@@ -14,7 +14,6 @@ fn the_check_refuses_what_the_start_refuses_even_while_the_node_runs() {
         (": > my-node/node.key", "node.key does not hold"),
         ("cat other/node-1/validator.key > my-node/validator.key", "validator.key.history"),
         ("cat other/genesis.toml > my-node/genesis.toml", "choose the right genesis file"),
-        ("sed -i '/^key_file = .validator.key/d' my-node/config.toml", "no validator key is configured"),
     ] {
         site.start("my-node");
         site.run(&format!("{CHECK}; {mistake}"));
@@ -33,4 +32,26 @@ fn the_check_accepts_a_node_key_that_the_start_would_create_and_creates_nothing(
     let mut site = Site::solo();
     site.run("rm -r my-node/node.key my-node/data");
     site.run(&format!("{CHECK}; test ! -e my-node/node.key; test ! -e my-node/data"));
+}
+
+/// Compose and Helm name the key in a variable, and releases up to 0.6.0 pass such a file.
+#[test]
+fn a_file_without_its_validators_key_passes_with_a_note() {
+    let mut site = Site::solo();
+    site.start("my-node");
+    site.run("sed -i '/^key_file = .validator.key/d' my-node/config.toml");
+    site.run(&format!("{CHECK} 2> notes; grep -q 'this file names no key' notes"));
+    site.run("chmod 644 my-node/node.key; timed config check my-node/config.toml");
+}
+
+/// Regression test: the advice left `keep_epochs` beside `prune`, which `init` accepted and the start refused.
+#[test]
+fn init_names_the_settings_that_a_budget_replaces() {
+    let mut site = Site::solo();
+    let init = "timed init --dir my-node --prune 5GB";
+    site.run(r"printf '[node]\nkeep_epochs = 12\n' > my-node/config.toml");
+    site.refused(init, 2, &["in place of any other prune, keep_epochs or archive"]);
+    site.run(r#"echo 'prune = "5GB"' >> my-node/config.toml"#);
+    site.refused(init, 2, &["node.keep_epochs"]);
+    site.run(&format!("sed -i /keep_epochs/d my-node/config.toml; {init}"));
 }
