@@ -86,7 +86,7 @@ export interface ConnectOptions extends Abortable {
   checkpoints?: string[];
   /** The directory of the records (default `~/.timecoin/js`), or the name of their IndexedDB database ("timecoin"). */
   storage?: string;
-  /** Gets a line for the log whenever a call is delayed or tries again. */
+  /** Gets a line for the log whenever a call is delayed, tries again, or gives an answer that may be incomplete. */
   onNotice?: (text: string) => void;
 }
 
@@ -336,11 +336,12 @@ export interface Wallet {
   phrase(): string;
   /** Returns the addresses in use, oldest first. */
   addresses(options?: Abortable): Promise<string[]>;
-  /** Returns an address that was not handed out before. */
+  /** Returns an address that was not handed out before. `onNotice` gets a warning if a restored wallet cannot know that. */
   newAddress(options?: Abortable): Promise<string>;
   /**
    * Returns the money, according to the node. It covers at least `search` addresses, and 100 beyond the last used one.
-   * The default is all 10,000 until a node with all blocks has found the wallet in use, or it was given a lower `search`.
+   * For a wallet from a phrase, the default is all 10,000 until a node with all blocks has found it in use, or it was
+   * given a lower `search`.
    */
   balance(options?: Abortable & { search?: number }): Promise<Balance>;
   /** Returns the payments, newest first. */

@@ -71,8 +71,8 @@ pub(crate) struct Survey {
     pub(crate) height: Option<u64>,
     /// Number of addresses up to and including the last one that has been used.
     pub(crate) used: usize,
-    /// Whether `used` counts all addresses that were emptied, which takes a node with all blocks.
-    pub(crate) shows_emptied: bool,
+    /// The first block from which `used` also counts the addresses that were emptied, if it counts any.
+    pub(crate) known_from: Option<u64>,
     pub(crate) view: View,
 }
 

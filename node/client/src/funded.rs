@@ -1,7 +1,7 @@
 //! Spares a wallet with thousands of addresses the question about each of them.
 //!
-//! A public endpoint charges for every address in a call, so that one pass over 10,000 takes half a minute. But the
-//! money of an address changes only with a transaction, and a node can name the addresses of all recent transactions
+//! A public endpoint charges for every address in a call, so that one pass over 10,000 takes four seconds of a
+//! client's rate, and an upload of 0.5 MB. But the money of an address changes only with a transaction, and a node can name the addresses of all recent transactions
 //! in a few bytes each, much like the block filters of BIP 158. So the wallet caches which of its addresses were
 //! funded at some block, and asks only about those that have been active since.
 //!
@@ -99,6 +99,7 @@ impl Chain {
         }
         let mut survey = self.survey_once(&flagged(owners, &asked)).await?;
         if let Some(Active { tip, view, .. }) = active {
+            survey.known_from = None;
             survey.view = survey.view.merge(view);
             survey.height = survey.height.min(Some(tip.height));
         }

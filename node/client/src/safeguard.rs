@@ -68,6 +68,8 @@ safeguards! {
     LiveAttempt,
     /// A search for addresses is complete only at a node that has all blocks.
     SearchBlocks,
+    /// An id is paid only after a search of all addresses in the oldest blocks that the node has.
+    SearchAgain,
     /// A list of the active addresses is complete only up to the height that came with it.
     ActivityTip,
 }

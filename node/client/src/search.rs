@@ -2,9 +2,15 @@
 //!
 //! A restored wallet does not know how many addresses it has handed out. So it searches all of them, and afterwards
 //! looks only [`GAP`] beyond the last used one, like the gap limit of BIP 44. But an address that was emptied leaves its
-//! trace only in old blocks, and its customer will pay it again. So the gap limit applies only once a node with all
-//! blocks has answered. Until then, balances and watchers cover every address, which the [cache](crate::funded) makes
-//! cheap.
+//! trace only in old blocks. Its customer will pay it again, and it may have paid an id that must not be paid twice.
+//!
+//! So the [`Counter`] records which addresses were searched from which block on, and all decisions read that record:
+//!
+//! | question | answer |
+//! |---|---|
+//! | How many addresses do balances and watchers cover? | All, until one search has reached the wallet's birth. |
+//! | Must an id's payment, or a search of all addresses, ask about each anew? | If the node has older blocks than the last search saw. |
+//! | May a new address have been used before? | Unless the last search has reached the wallet's birth. |
 
 use crate::address::OwnerSet;
 use crate::balance::{ADDRESSES_MAX, GAP, Survey};
@@ -16,8 +22,20 @@ use crate::{Chain, Error};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::{NetworkKind, Owner};
 
-/// Start of a line of the [`Counter`] that holds the extent of a complete search. Versions up to 0.5.0 skip it.
+/// Start of a line of the [`Counter`] with a number of addresses that were searched back to the wallet's birth. Versions
+/// up to 0.5.0 skip it.
 const SEARCHED: &str = "searched ";
+/// Start of a line with a number of addresses and the first block of their search. Versions up to 0.6.0 skip it.
+const SEEN: &str = "seen ";
+/// The first block of a search that has missed nothing. Block 1 is later for a wallet that a relaunch has carried over.
+pub(crate) const BIRTH: u64 = 0;
+/// The first block of a search that has not taken place.
+const NEVER: u64 = u64::MAX;
+
+/// Returns the first block of which a node shows all addresses. It may hold the block of its snapshot without an index.
+pub(crate) const fn shown_from(first_block: u64) -> u64 {
+    if first_block <= 1 { 1 } else { first_block.saturating_add(1) }
+}
 
 impl Chain {
     /// Returns the addresses that a wallet has in use, and their money.
@@ -38,16 +56,19 @@ impl Chain {
         let mut wanted = if is_removed(Safeguard::FullSearch) { used + GAP } else { extent.max(used + GAP) };
         loop {
             let mut owners = derive(wanted.min(ADDRESSES_MAX));
-            let may_complete =
-                counter.0.is_some() && searched < extent.min(owners.len()) && !self.predates_chain(&owners);
-            let is_archive = |view: &View| view.info.first_block.0 <= 1 && self.ensure_recent(view).is_ok();
-            let mut archive = None;
-            if may_complete && is_archive(&self.client().prefer(self.client().view().await?, &is_archive).await) {
+            let covered = extent.min(owners.len());
+            let known_from = counter.searched_from(self.host(), covered).await?;
+            // A search within the gap limit adds nothing to the record.
+            let may_learn = counter.0.is_some() && (searched < covered || extent >= ADDRESSES_MAX);
+            // A wallet without a sign of use gets no record. It needs the cache then, unless an archive can settle it.
+            let doubted_below = if noted.is_some() { known_from } else { known_from.min(2) };
+            let mut thorough = None;
+            if may_learn && self.can_show_more(doubted_below).await? {
                 // The cache does not know emptied addresses, and the next node may not either.
-                archive = Some(Box::new(self.patient()));
+                thorough = Some(Box::new(self.patient()));
                 recheck = Recheck::All;
             }
-            let survey = archive.as_deref().unwrap_or(self).survey_wallet(counter.cache(), &owners, recheck).await?;
+            let survey = thorough.as_deref().unwrap_or(self).survey_wallet(counter.cache(), &owners, recheck).await?;
             used = used.max(survey.used);
             if owners.len() >= wanted && owners.len() < (used + GAP).min(ADDRESSES_MAX) {
                 wanted = 2 * used + GAP;
@@ -57,14 +78,29 @@ impl Chain {
             if (noted.is_some() || survey.used > 0) && self.ensure_recent(&survey.view).is_ok() {
                 // The notes only save time, and the directory may be read-only.
                 let is_noted = noted >= Some(used) || counter.raise(self.host(), |_| used).await.is_ok();
-                let saw_all = recheck == Recheck::All && survey.shows_emptied || is_removed(Safeguard::SearchBlocks);
-                if is_noted && may_complete && saw_all {
-                    let _ = counter.note_searched(self.host(), owners.len()).await;
+                let first = survey.known_from.map(|first| first.max(shown_from(survey.view.info.first_block.0)));
+                let first = match first {
+                    _ if is_removed(Safeguard::SearchBlocks) => BIRTH,
+                    Some(1) if !self.predates_chain(&owners) => BIRTH,
+                    first => first.unwrap_or(NEVER),
+                };
+                if is_noted && may_learn && first < known_from {
+                    let _ = counter.note_search(self.host(), owners.len(), first).await;
                 }
             }
             owners.truncate(used);
             return Ok((owners, survey));
         }
+    }
+
+    /// Returns whether a node has blocks below `known_from`, and turns to an archive if there is one.
+    pub(crate) async fn can_show_more(&self, known_from: u64) -> Result<bool, Error> {
+        if known_from <= 1 {
+            return Ok(false);
+        }
+        let shows_from = |view: &View| self.ensure_recent(view).map_or(NEVER, |()| shown_from(view.info.first_block.0));
+        let view = self.client().prefer(self.client().view().await?, &|view| shows_from(view) == 1).await;
+        Ok(shows_from(&view) < known_from)
     }
 
     /// Returns whether a wallet has money in the genesis. After a relaunch, no node has the blocks that led there.
@@ -75,8 +111,7 @@ impl Chain {
     }
 }
 
-/// The file that counts the addresses which a wallet has handed out or found in use. Without it,
-/// the wallet may be a restored one.
+/// The file that counts the addresses which a wallet has handed out or found in use, and records its searches.
 ///
 /// Counts are appended as lines that end with `;`, so that a torn one is not read as a smaller one.
 #[derive(Clone, Debug)]
@@ -93,11 +128,20 @@ impl Counter {
         self.0.as_ref().map(|file| file.with_extension("funded"))
     }
 
+    async fn text(&self, host: &dyn Host) -> Result<String, Error> {
+        let Some(file) = self.0.clone() else { return Ok(String::new()) };
+        Ok(host.read(file).await?.unwrap_or_default())
+    }
+
+    async fn append(&self, host: &dyn Host, text: String) -> Result<(), Error> {
+        let Some(file) = self.0.clone() else { return Ok(()) };
+        lock(host, file).await?.append(text).await
+    }
+
     /// Returns the numbers of the lines that begin with `label`, oldest first.
     async fn lines(&self, host: &dyn Host, label: &str) -> Result<Vec<usize>, Error> {
-        let Some(file) = self.0.clone() else { return Ok(Vec::new()) };
-        let text = host.read(file).await?.unwrap_or_default();
-        let counts = text.lines().filter_map(|line| line.trim().strip_prefix(label)?.strip_suffix(';')?.parse().ok());
+        let text = self.text(host).await?;
+        let counts = text.lines().filter_map(|line| content(line, label)?.parse().ok());
         Ok(counts.map(|count: usize| count.min(ADDRESSES_MAX)).collect())
     }
 
@@ -116,9 +160,37 @@ impl Counter {
         Ok(self.lines(host, SEARCHED).await?.into_iter().max().unwrap_or_default())
     }
 
-    pub(crate) async fn note_searched(&self, host: &dyn Host, count: usize) -> Result<(), Error> {
-        let Some(file) = self.0.clone() else { return Ok(()) };
-        lock(host, file).await?.append(format!("\n{SEARCHED}{count};")).await
+    /// Returns the first block of the latest search that covered the first `addresses`.
+    pub(crate) async fn searched_from(&self, host: &dyn Host, addresses: usize) -> Result<u64, Error> {
+        let search = |line: &str| {
+            let whole = content(line, SEARCHED).map(|count| (count, "0"));
+            let (count, first) = whole.or_else(|| content(line, SEEN)?.split_once(' '))?;
+            if count.parse::<usize>().ok()? < addresses { None } else { first.parse().ok() }
+        };
+        Ok(self.text(host).await?.lines().rev().find_map(search).unwrap_or(NEVER))
+    }
+
+    /// Records that the first `count` addresses were searched from the block `first` on.
+    pub(crate) async fn note_search(&self, host: &dyn Host, count: usize, first: u64) -> Result<(), Error> {
+        let line = if first == BIRTH { format!("\n{SEARCHED}{count};") } else { format!("\n{SEEN}{count} {first};") };
+        self.append(host, line).await
+    }
+
+    /// Records that earlier searches are in doubt, since the user asks for a new one. The state directory may be from a
+    /// backup, and then lacks the addresses that were used since. The gap limit stays if it applies already.
+    pub(crate) async fn doubt(&self, host: &dyn Host) {
+        // A read-only directory pays no ids, and must not keep the search from running.
+        let _ = self.note_search(host, ADDRESSES_MAX, NEVER).await;
+    }
+
+    /// Applies the gap limit from now on, without taking any address for searched.
+    #[cfg(target_family = "wasm")]
+    pub(crate) async fn limit(&self, host: &dyn Host) -> Result<(), Error> {
+        if self.searched(host).await? == ADDRESSES_MAX {
+            return Ok(());
+        }
+        let first = self.searched_from(host, ADDRESSES_MAX).await?;
+        self.append(host, format!("\n{SEARCHED}{ADDRESSES_MAX};\n{SEEN}{ADDRESSES_MAX} {first};")).await
     }
 
     /// Returns the number of addresses at which money may arrive, for a wallet that has `listed` some of its `capacity`.
@@ -140,6 +212,11 @@ impl Counter {
     }
 }
 
+/// Returns the content of a complete line of the [`Counter`] that begins with `label`.
+fn content<'a>(line: &'a str, label: &str) -> Option<&'a str> {
+    line.trim().strip_prefix(label)?.strip_suffix(';')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -158,5 +235,23 @@ mod tests {
             std::fs::write(file, &text[..length]).unwrap();
             assert_eq!(counter.read(host).await.unwrap(), None);
         }
+    }
+
+    #[tokio::test]
+    async fn the_latest_search_tells_the_blocks_and_a_doubt_keeps_the_gap_limit() {
+        let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
+        let counter = Counter::new(Some(state.path()), Owner([1; 20]));
+        let known = async || {
+            let first = counter.searched_from(host, ADDRESSES_MAX).await.unwrap();
+            (first, counter.extent(host, 1, ADDRESSES_MAX).await.unwrap())
+        };
+        counter.note_search(host, 300, BIRTH).await.unwrap();
+        assert_eq!(known().await, (NEVER, ADDRESSES_MAX));
+        counter.note_search(host, ADDRESSES_MAX, 70).await.unwrap();
+        assert_eq!(known().await, (70, ADDRESSES_MAX));
+        counter.note_search(host, ADDRESSES_MAX, BIRTH).await.unwrap();
+        assert_eq!(known().await, (BIRTH, 1 + GAP));
+        counter.doubt(host).await;
+        assert_eq!((known().await, counter.read(host).await.unwrap()), ((NEVER, 1 + GAP), None));
     }
 }

@@ -121,6 +121,9 @@ pub(super) const PUBLIC_BURST_MS: u64 = 10_000;
 pub(super) const PUBLIC_DELAY_MS_MAX: u64 = 1_000;
 /// Bytes of parameters that cost one point.
 pub(super) const PARAMETER_BYTES_PER_POINT: usize = 32;
+/// Bytes of the addresses of `sumbalances` that cost one point. Most are unused, which takes a few microseconds to find
+/// out. A client's saved points pay for two searches of a wallet's 10,000.
+pub(super) const SUMMED_BYTES_PER_POINT: usize = 256;
 /// Bytes of a response or notification that cost one point.
 pub(super) const RESPONSE_BYTES_PER_POINT: usize = 2_048;
 

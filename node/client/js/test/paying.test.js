@@ -259,3 +259,24 @@ test("calls at once share the first search of a restored wallet", async () => {
   release();
   await assert.rejects(first, { name: "AbortError" });
 });
+
+// Regression test: the first balance of a new wallet asked about 10,000 addresses.
+test("a new wallet searches nothing, and a restored one warns of an address that may be used", async () => {
+  let asked = 0;
+  const notices = [];
+  const rpc = await proxy(net.rpc, async (call, honest) => {
+    const answer = await honest();
+    if (call.method !== "sumbalances") return answer;
+    asked += call.params[0].length;
+    return { ...answer, result: { ...answer.result, known_from: 2 } };
+  });
+  const connect = () => net.connect({ rpc, onNotice: (text) => notices.push(text) });
+  const created = await (await connect()).createWallet();
+  await created.balance();
+  await created.newAddress();
+  assert.ok(asked < 500, `${asked}`);
+  assert.deepEqual(notices, []);
+
+  await (await (await connect()).openWallet((await net.funded()).wallet.phrase())).newAddress();
+  assert.match(notices.join(), /may have been used before/);
+});

@@ -52,11 +52,15 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
     let survey = match (account, extent) {
         (Account::Address(owner), _) => session.chain.survey(&[owner]).await?,
         (Account::Wallet(wallet), Some(extent)) => {
-            let recheck = if extent == ADDRESSES_MAX { Recheck::All } else { Recheck::Funded };
-            if extent < ADDRESSES_MAX {
+            let host = session.chain.host();
+            let recheck = if extent == ADDRESSES_MAX {
+                wallet.counter.doubt(host).await;
+                Recheck::All
+            } else {
                 // The caller has chosen the extent, so later calls do not search all addresses either.
-                wallet.waive_search().await?;
-            }
+                wallet.counter.limit(host).await?;
+                Recheck::Funded
+            };
             let (_, survey) = wallet.search_at_least(extent, recheck).await?;
             wallet.note_used(wallet.home()).await?;
             survey

@@ -102,6 +102,9 @@ impl WalletSource {
             (false, false) => counter.extent(chain.host(), file.count(), ADDRESSES_MAX).await?.min(known_count),
             _ => ADDRESSES_MAX,
         };
+        if is_thorough {
+            counter.doubt(chain.host()).await;
+        }
         let recheck = if is_thorough { Recheck::All } else { Recheck::Funded };
         let (mut owners, mut survey) = chain.search(&counter, file.count(), extent, recheck, &mut derive).await?;
         if is_first && survey.used == 0 && extent < ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {

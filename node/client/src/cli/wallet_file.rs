@@ -4,6 +4,7 @@ use super::state::{State, counter};
 use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::host::Host;
+use crate::search::BIRTH;
 use crate::text::read_text;
 use crate::wallet::{ACCOUNT, Keystore, KeystoreError, UnlockedWallet, WatchOnly, read_address, replace_private};
 use serde_json::json;
@@ -119,7 +120,7 @@ pub(super) async fn recognize_created(host: &dyn Host, file: &WalletFile, state:
         && ahead.contains(&file.known_owners(state)?.len())
     {
         // The note only saves time.
-        let _ = counter.note_searched(host, ADDRESSES_MAX).await;
+        let _ = counter.note_search(host, ADDRESSES_MAX, BIRTH).await;
     }
     Ok(())
 }

@@ -10,9 +10,10 @@ use crate::balance::GAP;
 use crate::funded::FEW_ADDRESSES;
 use crate::history::{Entry, Extent, Listing, Query};
 use crate::journal::{Author, Open, Record};
-use crate::order::{Kind, key_of, keys_paid_by};
+use crate::order::{key_of, keys_paid_by};
 use crate::rpc::Presence;
 use crate::safeguard::{Safeguard, is_removed};
+use crate::search::shown_from;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -68,11 +69,9 @@ fn warning(doubt: Error) -> String {
 }
 
 impl Run<'_> {
-    /// Returns whether the order is checked here. The memo finds the payments of other requests.
+    /// Returns whether the order is checked here.
     pub(super) fn minds_copies(&self) -> bool {
-        let order = self.order;
-        let is_due = if order.kind == Kind::Once { order.memo.is_empty() } else { order.id.is_some() };
-        is_due && !is_removed(Safeguard::CopiedPayments)
+        self.order.minds_copies() && !is_removed(Safeguard::CopiedPayments)
     }
 
     /// Notes that a node cannot rule out an earlier payment.
@@ -183,10 +182,15 @@ impl Search<'_> {
         }
         let is_worth_saving =
             gap.is_some() || added.is_some() || listing.entries.len() >= SAVE_AFTER || self.has_many_addresses();
-        let doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
+        let mut doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
         };
+        // The search for addresses may have reached another node than this one.
+        let is_unsearched = shown_from(listing.view.info.first_block.0) < self.wallet.searched_from().await?;
+        if is_unsearched && !is_removed(Safeguard::SearchAgain) {
+            doubt.get_or_insert_with(|| Error::input("not all its addresses were searched"));
+        }
         let (finals, pending) = self.unknown_spends(&listing.entries).await?;
         for proof in chain.prove_all(&finals, Presence::Expected).await? {
             let (body, proven) = proof?;

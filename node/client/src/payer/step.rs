@@ -133,21 +133,38 @@ pub(super) fn unfinished(record: &Record, why: impl Into<String>) -> Error {
     Error::Unfinished { txid: record.latest().map_or(Txid([0; 32]), Transaction::txid), why: why.into() }
 }
 
+impl Order {
+    /// Returns whether only a search of all addresses finds a copy's payment. The memo finds those of other requests.
+    pub(super) fn minds_copies(&self) -> bool {
+        if self.kind == Kind::Once { self.memo.is_empty() } else { self.id.is_some() }
+    }
+}
+
 impl Wallet {
+    /// Returns whether a copy may have paid the order from an address that a node can show, and no search has found.
+    async fn needs_search(&self, order: &Order) -> Result<bool, Error> {
+        if !order.minds_copies() || !self.keys.can_grow() {
+            return Ok(false);
+        }
+        if self.counter.read(self.chain.host()).await?.is_none() {
+            return Ok(true);
+        }
+        Ok(!is_removed(Safeguard::SearchAgain) && self.chain.can_show_more(self.searched_from().await?).await?)
+    }
+
     pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
         order.check()?;
         self.chain.ensure_current()?;
         // The search costs a round trip, so most payments try without it first.
         let host = self.chain.host();
-        let mut may_be_restored =
-            order.id.is_some() && self.keys.can_grow() && self.counter.read(host).await?.is_none();
+        let mut may_be_restored = self.needs_search(order).await?;
         let watch = Stopwatch::start(host);
         // Of many calls at once, only the first has to search.
         let _turn;
         if may_be_restored {
             let time_limit = if order.wait.is_zero() { TURN_WAIT } else { order.wait };
             _turn = self.queue.turn_within(host, time_limit).await.ok_or(Error::Busy)?;
-            may_be_restored = self.counter.read(host).await?.is_none();
+            may_be_restored = self.needs_search(order).await?;
         }
         let waited = watch.elapsed();
         let is_searched = order.kind == Kind::Everything || may_be_restored;

@@ -6,7 +6,7 @@ use crate::balance::Survey;
 use crate::funded::Recheck;
 use crate::history::{paid_to, payers};
 use crate::journal::Journal;
-use crate::search::Counter;
+use crate::search::{BIRTH, Counter};
 use crate::wallet::{Coin, Phrase, format_time};
 use crate::{Address, Balance, Chain, Error, Order};
 use std::path::Path;
@@ -17,12 +17,15 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::TransactionBody;
 
+/// The warning for a new address of a wallet whose old blocks no search has seen.
+const MAY_BE_USED: &str = "if this wallet was restored, the address may have been used before";
+
 /// Keys and their money on one network. Many tasks and processes may pay from it at once.
 #[derive(Debug)]
 pub struct Wallet {
     pub(super) chain: Chain,
     pub(super) keys: Keyring,
-    pub(super) counter: Counter,
+    pub(crate) counter: Counter,
     pub(crate) journal: Journal,
     pub(super) queue: Queue,
     /// The value of `--keystore`, for the hints about drafts.
@@ -155,14 +158,12 @@ impl Wallet {
         Ok(self.keys.owners(self.extent().await?))
     }
 
-    /// Applies the gap limit from now on, as for a wallet that was not restored.
-    #[cfg(target_family = "wasm")]
-    pub(crate) async fn waive_search(&self) -> Result<(), Error> {
-        let host = self.chain.host();
-        if self.counter.searched(host).await? < self.keys.capacity() {
-            self.counter.note_searched(host, self.keys.capacity()).await?;
+    /// Returns the first block from which all addresses were searched. A wallet with fixed keys needs no search.
+    pub(super) async fn searched_from(&self) -> Result<u64, Error> {
+        if !self.keys.can_grow() {
+            return Ok(BIRTH);
         }
-        Ok(())
+        self.counter.searched_from(self.chain.host(), self.keys.capacity()).await
     }
 
     /// Returns the addresses in use, with those of copies of the wallet, and their money.
@@ -216,6 +217,9 @@ impl Wallet {
         if self.counter.read(self.chain.host()).await?.is_none() {
             // The wallet may be a restored one.
             self.chain.ensure_recent(&survey.view)?;
+        }
+        if self.searched_from().await? != BIRTH {
+            self.chain.host().notify(MAY_BE_USED);
         }
         let used = owners.len();
         let count = self.counter.raise(self.chain.host(), |noted| noted.max(used) + 1).await?;

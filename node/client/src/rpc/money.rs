@@ -15,7 +15,7 @@ const ADDRESSES_PER_SUM: usize = 800;
 
 impl Survey {
     fn empty(view: View) -> Self {
-        Self { balance: Balance::default(), spendable: Vec::new(), height: None, used: 0, shows_emptied: false, view }
+        Self { balance: Balance::default(), spendable: Vec::new(), height: None, used: 0, known_from: None, view }
     }
 }
 
@@ -69,7 +69,7 @@ impl Client {
         if answers.iter().any(|answer| answer.refusal().is_some()) {
             return self.survey_singly(addresses).await;
         }
-        let mut survey = Survey { height: Some(u64::MAX), shows_emptied: true, ..Survey::empty(view) };
+        let mut survey = Survey { height: Some(u64::MAX), known_from: Some(1), ..Survey::empty(view) };
         for (answer, part) in answers.into_iter().zip(parts()) {
             survey.height = survey.height.min(answer.field("height"));
             let funded: Vec<usize> = answer.field("funded").unwrap_or_default();
@@ -81,7 +81,7 @@ impl Client {
                 survey.used = survey.spendable.len() + sum.used;
             }
             survey.balance = survey.balance.plus(sum.total);
-            survey.shows_emptied &= sum.known_from.0 <= 1;
+            survey.known_from = survey.known_from.max(Some(sum.known_from.0));
             for (at, amount) in sum.spendable.iter().enumerate() {
                 survey.spendable.push(Some(amount.units()).filter(|units| *units > 0 || funded.contains(&at)));
             }

@@ -86,6 +86,7 @@ fn seeds() {
             "warned",
             "retry failed",
             "restored without old blocks",
+            "stopped after a restore",
             "slashing",
             "slashing-reversed",
             "withdrawal-from-other",

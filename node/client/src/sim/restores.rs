@@ -3,24 +3,54 @@
 //! The shop has swept its deposits, so only those blocks show which addresses it has handed out. Its customers then pay
 //! again. The watcher must report each deposit, and the balance must be the ledger's. The wallet is large enough to
 //! ask only about its [active](crate::funded) addresses.
+//!
+//! The sweep was a payout with an id, which the restored wallet repeats. It must stop or warn, whatever state it has come
+//! from, and whichever nodes it has searched at.
 
 use super::host::Process;
 use super::ledger::{CUSTOMER, IN_POOL, KEYS, Ledger, TIME, own, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::{State, World};
+use crate::balance::ADDRESSES_MAX;
+use crate::funded::Recheck;
 use crate::wallet::unsigned;
 use crate::watch::{Incoming, Watcher};
-use crate::{Chain, Error, Trust, Wallet};
+use crate::{Chain, Error, Observer, Order, Trust, Wallet};
 use futures::future::{join, select};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use timecoin_protocol::address::NetworkKind::Devnet;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::TransactionBody;
 
 /// Number of steps within which a process may be killed.
 const STEPS: u64 = 40;
+const PAYEE: Owner = Owner([9; 20]);
+const PAYOUT_UNITS: u64 = TIME / 10;
+
+/// The state directory with which the shop is restored.
+#[derive(Clone, Copy, Debug)]
+enum Origin {
+    /// None.
+    Phrase,
+    /// That of a new wallet, from before its customers came. The manual asks for a search then.
+    Backup,
+    /// That of an earlier release, which has counted addresses at a node without old blocks.
+    Release,
+}
+
+/// Tells whether a command has warned.
+struct Warned(bool);
+
+impl Observer for Warned {
+    fn warning(&mut self, _: &str) {
+        self.0 = true;
+    }
+}
 
 /// Opens the wallet with all its keys, of which it has handed out only the first as far as it knows.
 pub async fn open(process: &Process) -> Result<Wallet, Error> {
@@ -35,7 +65,7 @@ fn deposit(state: &mut State, address: usize) -> Txid {
 
 fn sweep(state: &mut State, address: usize) {
     let inputs = Vec::from_iter(state.ledger.coins_of(own(address), IN_POOL));
-    let outputs = vec![pay(own(0), TIME / 2)];
+    let outputs = vec![pay(PAYEE, PAYOUT_UNITS), pay(own(0), TIME / 2)];
     let body = TransactionBody { inputs, outputs, memo: Vec::new(), signers: vec![KEYS[address].public()] };
     let now_ms = state.now_ms();
     state.ledger.finalize(unsigned(body), now_ms);
@@ -87,6 +117,54 @@ pub async fn run(world: &World) {
     let coins = (0..=customers).flat_map(|address| state.ledger.coins_of(own(address), IN_POOL));
     let units = coins.map(|coin| coin.amount.units()).sum();
     state.check(found == Some(units), || format!("the restored shop finds {found:?} of {units} units"));
+    drop(state);
+    Box::pin(repeat_payout(world, customers)).await;
+}
+
+/// Restores the shop once more, lets it search, and repeats the payout at nodes that have all blocks.
+async fn repeat_payout(world: &World, customers: usize) {
+    let origin = [Origin::Phrase, Origin::Backup, Origin::Release][world.below(3) as usize];
+    {
+        let mut state = world.state();
+        state.ledger = Ledger::new(1_000, [pay((&CUSTOMER.public()).into(), 100 * TIME)]);
+        state.files.clear();
+        deposit(&mut state, customers);
+        sweep(&mut state, customers);
+        let notes = match origin {
+            Origin::Phrase => String::new(),
+            Origin::Backup => "\n1;\nsearched 10000;".to_owned(),
+            Origin::Release => "\n1;".to_owned(),
+        };
+        state.files.insert(format!("restored/{}.used", own(0)).into(), notes);
+    }
+    world.sleep_ms(3 * LAG_MS_MAX).await;
+    prune(&mut world.state());
+    let process = Process::start(world, STEPS);
+    let search = async {
+        let wallet = open(&process).await?;
+        wallet.counter.doubt(wallet.chain().host()).await;
+        wallet.search_at_least(ADDRESSES_MAX, Recheck::All).await
+    };
+    let has_searched = matches!(process.run(600_000, Box::pin(search)).await, Some(Ok(_)));
+    if matches!(origin, Origin::Backup) && !has_searched {
+        return;
+    }
+
+    world.state().nodes.iter_mut().for_each(|node| node.first_block = 1);
+    let order = Order { wait: Duration::from_secs(3), ..Order::new(PAYEE, Amount(PAYOUT_UNITS)).with_id("payout") };
+    let mut warned = Warned(false);
+    let process = Process::start(world, 4 * STEPS);
+    let paying =
+        async { open(&process).await?.with_signer(Arc::new(KEYS.clone())).pay_observed(&order, &mut warned).await };
+    let result = process.run(600_000, Box::pin(paying)).await;
+    world.sleep_ms(3 * LAG_MS_MAX).await;
+    let mut state = world.state();
+    if matches!(result, Some(Err(Error::PaidByCopy(_)))) {
+        state.count("stopped after a restore");
+    }
+    let payouts = state.ledger.coins_of(PAYEE, IN_POOL).count();
+    state
+        .check(payouts == 1 || warned.0, || format!("from {origin:?}, the restored shop pays an id again: {result:?}"));
 }
 
 /// Lets some nodes begin from a snapshot, and ends the calm. Returns the next height.

@@ -5,7 +5,7 @@ use super::sink::{Held, Subscriptions};
 use super::subscriber::Subscriber;
 use crate::config::nearest_of;
 use crate::query::{RpcError, code};
-use crate::rpc::bounds::PARAMETER_BYTES_PER_POINT;
+use crate::rpc::bounds::{PARAMETER_BYTES_PER_POINT, SUMMED_BYTES_PER_POINT};
 use crate::rpc::context::{Audience, Context};
 use crate::rpc::limits::Client;
 use crate::rpc::method::{Access, Answer, Args, Handler, Method};
@@ -143,7 +143,9 @@ impl Caller {
     ) -> Answer {
         self.check_access(method, details)?;
         let params_bytes = params.map_or(0, str::len);
-        self.client.pay(details.public.unwrap_or_default() as usize + params_bytes / PARAMETER_BYTES_PER_POINT).await?;
+        let bytes_per_point =
+            if method.name == "sumbalances" { SUMMED_BYTES_PER_POINT } else { PARAMETER_BYTES_PER_POINT };
+        self.client.pay(details.public.unwrap_or_default() as usize + params_bytes / bytes_per_point).await?;
         tracing::debug!(method = method.name, "called over RPC");
         let context = &self.context;
         match method.handler {

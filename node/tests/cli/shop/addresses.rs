@@ -20,7 +20,7 @@ fn counting(net: &Net) -> (String, Arc<AtomicUsize>) {
 }
 
 /// Creates the wallet `shop` with further addresses, and saves its phrase in `words`. Returns all its addresses.
-fn shop(net: &Net, more: usize) -> Vec<String> {
+pub fn shop(net: &Net, more: usize) -> Vec<String> {
     let made = net.cli("--json --keystore shop wallet create --network devnet").json();
     std::fs::write(net.path("words"), made["mnemonic"].as_str().unwrap()).unwrap();
     let more = net.cli(&format!("--keystore shop address new --count {more}")).ok().out;
@@ -49,8 +49,10 @@ fn a_wallet_that_is_restored_at_a_young_node_finds_deposits_to_emptied_addresses
     net.cli(&format!("{restored} wallet import --network devnet --phrase-file words")).ok();
     assert_eq!(whole_time(&net, &format!("{restored} balance")), 10);
 
-    // Version 0.5.0 left the same counter, and its watcher passed this deposit.
-    assert_eq!(std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap(), "\n1;");
+    // Version 0.5.0 left only the count, and its watcher passed this deposit.
+    let counter = state_file(&net, "restored", "used");
+    assert!(std::fs::read_to_string(&counter).unwrap().starts_with("\n1;\nseen 10000 "));
+    std::fs::write(counter, "\n1;").unwrap();
     let start = net.call("getblockcount", json!([]));
     let missed = net.send(RICH, &addresses[200], "5");
     net.await_empty_pool();

@@ -24,6 +24,7 @@ mod paying;
 mod proxy;
 mod released;
 mod retries;
+mod searches;
 mod skipping;
 mod stake;
 mod traffic;
