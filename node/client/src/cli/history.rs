@@ -10,12 +10,17 @@ use crate::history::{Csv, Entry, Extent, Kind, Statement, net};
 use crate::wallet::format_time;
 use crate::{Chain, Error};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
 
 /// Default number of payments in the table for people.
 const TABLE_ROWS: usize = 20;
+
+/// The ids that the wallet gave its payments.
+type Ids = BTreeMap<Txid, String>;
 
 /// Arguments of `history`.
 #[derive(Clone, Debug, Args)]
@@ -36,7 +41,7 @@ pub struct HistoryArgs {
     /// Write decimal commas, and semicolons between columns.
     #[arg(long, requires = "csv")]
     decimal_comma: bool,
-    /// Add the columns kind, address and moved, and rows for the genesis and for money that stays in the wallet.
+    /// Add the columns kind, address, moved and id, and rows for the genesis and for money that stays in the wallet.
     #[arg(long, requires = "csv")]
     details: bool,
 }
@@ -47,19 +52,21 @@ impl HistoryArgs {
         let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
         if self.period.is_given() {
             let books = chain.most_complete(|| self.period.books(&chain, &owners), |books| &books.source).await?;
-            self.print_books(&chain, books, output)?;
+            let ids = self.ids(source, &chain, &books.entries, output).await;
+            self.print_books(&chain, books, &ids, output)?;
             return Ok(Exit::Ok);
         }
         let mut entries = Box::pin(self.read(&chain, &owners, output)).await?;
         entries.retain(|entry| self.rewards || self.csv || !entry.coinbase);
+        let ids = self.ids(source, &chain, &entries, output).await;
         if !self.csv {
-            output.result(&json!(entries), || table_of(&entries));
+            output.result(&to_json(&entries, &ids), || table_of(&entries));
             return Ok(Exit::Ok);
         }
-        self.print_csv(&entries, None);
+        self.print_csv(&entries, &ids, None);
         output.detail(&match entries.iter().filter(|entry| entry.is_final() && entry.booking.date.is_none()).count() {
             0 => "dates are in UTC".to_owned(),
-            count => format!("dates are in UTC; {count} final payment(s) will get theirs with their block"),
+            count => format!("dates are in UTC; {count} final payment(s) will get theirs with their block, and --since leaves them out"),
         });
         Ok(Exit::Ok)
     }
@@ -87,12 +94,25 @@ impl HistoryArgs {
         Ok(statement.entries)
     }
 
-    fn print_csv(&self, entries: &[Entry], period: Option<[(&str, u64); 2]>) {
-        let csv = Csv { decimal_comma: self.decimal_comma, has_details: self.details };
+    /// Returns the wallet's ids, if the output shows some.
+    async fn ids(&self, source: &WalletSource, chain: &Chain, entries: &[Entry], output: Output) -> Ids {
+        if !(self.details || output.json) || entries.iter().all(|entry| entry.spent == Some(0)) {
+            return Ids::new();
+        }
+        let Some(journal) = source.journal(chain) else { return Ids::new() };
+        journal
+            .ids()
+            .await
+            .inspect_err(|error| output.warn(&format!("the ids are missing: {error}")))
+            .unwrap_or_default()
+    }
+
+    fn print_csv(&self, entries: &[Entry], ids: &Ids, period: Option<[(&str, u64); 2]>) {
+        let csv = Csv { decimal_comma: self.decimal_comma, has_details: self.details, ids };
         print(csv.text(entries, period).trim_end_matches('\n'));
     }
 
-    fn print_books(&self, chain: &Chain, books: Books, output: Output) -> Result<(), Error> {
+    fn print_books(&self, chain: &Chain, books: Books, ids: &Ids, output: Output) -> Result<(), Error> {
         let Books { since, until, is_partial, is_early, source, balances, entries } = books;
         let (opening, closing) = balances.ok_or_else(|| no_figures(&source))?;
         if source.listing.tip.is_none() {
@@ -108,12 +128,13 @@ impl HistoryArgs {
             ));
         }
         if self.csv {
-            self.print_csv(&entries, Some([(&since, opening), (&until, closing)]));
+            self.print_csv(&entries, ids, Some([(&since, opening), (&until, closing)]));
             output.detail(&format!("from {since} up to, but not including, {until}"));
             return Ok(());
         }
         let value = json!({
-            "since": since, "until": until, "opening_balance": opening, "closing_balance": closing, "transactions": entries,
+            "since": since, "until": until, "opening_balance": opening, "closing_balance": closing,
+            "transactions": to_json(&entries, ids),
         });
         output.result(&value, || {
             let [opening, closing] = [opening, closing].map(Amount).map(format_time);
@@ -122,6 +143,17 @@ impl HistoryArgs {
         });
         Ok(())
     }
+}
+
+fn to_json(entries: &[Entry], ids: &Ids) -> Value {
+    let with_id = |entry: &Entry| {
+        let mut value = json!(entry);
+        if let Some(fields) = value.as_object_mut() {
+            fields.insert("id".to_owned(), json!(ids.get(&entry.txid)));
+        }
+        value
+    };
+    entries.iter().map(with_id).collect()
 }
 
 fn no_figures(statement: &Statement) -> Error {

@@ -3,6 +3,7 @@
 use super::node_args::NodeArgs;
 use super::source::WalletSource;
 use super::state::counter;
+use super::succession::InheritArgs;
 use super::unfinished::move_wallet;
 use super::wallet_file::{WalletFile, exported, look_ahead, note_export};
 use crate::Error;
@@ -41,6 +42,8 @@ pub enum WalletCommand {
     Passphrase(PassphraseArgs),
     /// Move the wallet to the relaunched network that --genesis names. Its payments are not repeated there.
     Move,
+    /// Take over the paid ids and requests of a wallet that this one replaces.
+    Inherit(InheritArgs),
 }
 
 /// Arguments of `wallet export`.
@@ -117,6 +120,7 @@ impl WalletCommand {
             Self::Export(args) => export(args, source, output).await,
             Self::Passphrase(args) => change_passphrase(args, source, output),
             Self::Move => move_wallet(node, source, output).await,
+            Self::Inherit(args) => args.run(node, source, output).await,
         }
     }
 }

@@ -6,6 +6,7 @@ mod bonds;
 pub mod completions;
 mod definition;
 mod draft_file;
+mod give_up;
 mod history;
 mod keystore;
 mod method;
@@ -21,10 +22,12 @@ mod search;
 mod send;
 mod source;
 mod state;
+mod succession;
 mod terminal;
 // Public only for `timed`.
 #[doc(hidden)]
 pub mod threads;
+mod tries;
 mod unfinished;
 mod voucher;
 mod wallet_file;
@@ -99,7 +102,7 @@ enum Command {
     Voucher(voucher::VoucherCommand),
     /// List the payments whose outcome is unknown, or whose result was never printed.
     Unfinished,
-    /// Stop a payment that is not final.
+    /// Stop a payment that is not final, or give an id up.
     Cancel(unfinished::CancelArgs),
     /// Show and sign a file of --unsigned, without a node.
     Sign(offline::SignArgs),

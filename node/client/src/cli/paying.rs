@@ -4,8 +4,10 @@ use super::draft_file::DraftFile;
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
+use super::succession::refuse_id_of_other;
 use super::terminal::agrees;
-use crate::payer::PayFailure;
+use super::tries::Tries;
+use crate::payer::{ANY_ORDER, PayFailure};
 use crate::send::is_cancellation;
 use crate::text::clean_text;
 use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
@@ -107,7 +109,15 @@ impl FeeArgs {
         let order = self.apply(order);
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
         if let Some(txid) = self.forget {
+            wallet.journal.keep_attempts(txid).await?;
             wallet.forget(txid).await?;
+        }
+        let tries = self.id.as_deref().map(|id| Tries::of(&wallet.journal.state, wallet.home(), id));
+        if let (Some(id), Some(tries)) = (&self.id, &tries) {
+            let key = order.key();
+            // The amount of a remainder is not fixed.
+            tries.note(if order.rest { ANY_ORDER } else { &key });
+            refuse_id_of_other(wallet, id, |other| other == key, printer.output).await?;
         }
         if let Some(txid) = self.paid_by {
             wallet.adopt(&order, txid).await?;
@@ -130,6 +140,9 @@ impl FeeArgs {
         printer.id.clone_from(&self.id);
         let paid = wallet.pay_keeping_cause(&order, printer).await.map_err(|failure| shown(failure, printer.output))?;
         wallet.journal.flush().await;
+        if let (Some(tries), Some(_)) = (tries, paid.proven) {
+            tries.end();
+        }
         Ok(Some(paid))
     }
 }

@@ -4,6 +4,7 @@ use super::node_args::NodeArgs;
 use super::output::Output;
 use super::state::{State, counter, home, make_writable};
 use super::terminal::{read_phrase, unlock};
+use super::tries::Tries;
 use super::wallet_file::{WalletFile, recognize_created};
 use crate::journal::Journal;
 use crate::networks::{DEV_ENTROPY, FUNDED, is_disposable};
@@ -263,10 +264,18 @@ impl WalletSource {
     }
 
     async fn unlock_for(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
-        let Connected { chain, keys, state, .. } = self.connect(node, output).await?;
+        // A slow node must not hide this try from `cancel`. Only a keystore's state can be found without a node.
+        if let Some(id) = id
+            && let Ok(file) = self.read()
+            && let Ok(Some(state)) = self.state(file.home()?, file.network())
+        {
+            Tries::of(&state.path, file.home()?, id).join()?;
+        }
+        let Connected { chain, keys, state, home } = self.connect(node, output).await?;
         let state = state.filter(|state| id.is_none() || !state.is_temporary).ok_or_else(|| {
             Error::input("nothing was sent, since the payment could not be remembered; name a writable --state-dir")
         })?;
+        id.map_or(Ok(()), |id| Tries::of(&state.path, home, id).join())?;
         let path = Some(state.path.as_path());
         let mut wallet = match keys {
             Keys::File(WalletFile::Keystore(keystore)) => Wallet::unlocked(chain, self.unlock(&keystore)?.0, path),
@@ -276,6 +285,19 @@ impl WalletSource {
         wallet.keystore = self.keystore.as_ref().map(|file| file.display().to_string());
         wallet.journal.others = state.others;
         Ok(wallet)
+    }
+
+    /// Returns the wallet's journal on the network of `chain`, or `None` if there is no such wallet.
+    pub(super) fn journal(&self, chain: &Chain) -> Option<Journal> {
+        let kind = chain.network().kind;
+        let home = match self.is_keystore() {
+            true => self.read().ok().filter(|file| file.network() == kind)?.home().ok()?,
+            false => Owner::from(&self.keys_outside_keystore(kind).ok()?.first()?.public()),
+        };
+        let state = self.state(home, kind).ok()??;
+        let mut journal = Journal::new(chain.client().clone(), state.path, chain.network().genesis_hash, home);
+        journal.others = state.others;
+        Some(journal)
     }
 
     /// Opens the wallet's journal, without its keys.

@@ -1,6 +1,7 @@
 //! `time-cli unfinished`, `cancel` and `wallet move`.
 
 use super::draft_file::DraftFile;
+use super::give_up::HeldId;
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled, table};
 use super::paying::id;
@@ -9,7 +10,7 @@ use crate::exit::Exit;
 use crate::history::{date, memo_text};
 use crate::text::printable;
 use crate::wallet::format_time;
-use crate::{Chain, Error, Stage, Unfinished};
+use crate::{Chain, Error, Stage, Unfinished, Wallet};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -93,7 +94,7 @@ pub struct CancelArgs {
     /// The payment, as `time-cli unfinished` lists it.
     #[arg(required_unless_present = "id")]
     txid: Option<Txid>,
-    /// The payment's id, instead of its txid.
+    /// The payment's id, instead of its txid. It may be one for which nothing was signed.
     #[arg(long, value_name = "TEXT", conflicts_with = "txid", allow_hyphen_values = true, value_parser = id)]
     id: Option<String>,
     /// Only drop the wallet's record. If anyone has the signed payment, it can still become final.
@@ -114,50 +115,79 @@ fn too_late(txid: Txid) -> Error {
     Error::Limit(format!("too late: the payment is final as {txid}"))
 }
 
+fn unknown(name: &str) -> Error {
+    Error::input(format!("no unfinished payment has the {name}; see `time-cli unfinished`"))
+}
+
 impl CancelArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
-        let wallet =
-            if self.forget { source.open_locked(node, output).await? } else { source.open(node, output).await? };
-        let unknown =
-            |name: String| Error::input(format!("no unfinished payment has the {name}; see `time-cli unfinished`"));
-        let txid = match (self.txid, &self.id) {
-            (Some(txid), _) => txid,
-            (None, id) => {
-                let found = wallet.unfinished().await?.into_iter().find(|payment| payment.id == *id);
-                let id = id.as_deref().unwrap_or_default();
-                match (found, wallet.journal.lock().await?.payment_of_id(id).await?) {
-                    (Some(payment), _) => payment.txid,
-                    (None, Some(done)) => return Err(too_late(done.paid.txid)),
-                    (None, None) => return Err(unknown(format!("id {id:?}"))),
-                }
-            }
+        let result = match self.forget {
+            true => self.forget(&source.open_locked(node, output).await?, output).await,
+            false => Box::pin(self.cancel(&source.open(node, output).await?, file, output)).await,
         };
-        if self.forget {
-            if !wallet.forget_record(txid).await? {
-                return Err(unknown(format!("txid {txid}, or a process is working on it")));
-            }
-            output.result(&json!({"txid": txid, "status": "forgotten"}), || {
-                format!("forgot {txid}; this stops no signed payment")
-            });
-            return Ok(Exit::Ok);
+        // Its hint is about paying.
+        result
+            .map(|()| Exit::Ok)
+            .map_err(|error| if let Error::AlreadyPaid(paid) = error { too_late(paid) } else { error })
+    }
+
+    /// Returns the payment that the arguments name, or `None` for an id without one.
+    async fn payment(&self, wallet: &Wallet) -> Result<Option<Txid>, Error> {
+        let Some(id) = &self.id else { return Ok(self.txid) };
+        let found = wallet.unfinished().await?.into_iter().find(|payment| payment.id == self.id);
+        match (found, wallet.journal.lock().await?.payment_of_id(id).await?) {
+            (None, Some(done)) => Err(Error::AlreadyPaid(done.paid.txid)),
+            (found, _) => Ok(found.map(|payment| payment.txid)),
         }
-        let cancelled = match file {
-            Some(file) => match wallet.draft_cancellation(txid, self.fee_rate).await {
-                Ok(draft) => file.export(&wallet, &draft, output).await,
-                Err(error) => Err(error),
-            },
-            None => wallet.cancel(txid, self.fee_rate, Duration::from_secs(self.wait)).await.map(|by| {
-                let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
-                let text = || {
-                    format!("{}: {txid} can never be final, since {cause} spent its coins", styled(GOOD, "cancelled"))
-                };
-                output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), text);
-            }),
+    }
+
+    async fn forget(&self, wallet: &Wallet, output: Output) -> Result<(), Error> {
+        let id = self.id.as_deref().unwrap_or_default();
+        let txid = self.payment(wallet).await?.ok_or_else(|| unknown(&format!("id {id:?}")))?;
+        wallet.journal.keep_attempts(txid).await?;
+        if !wallet.forget_record(txid).await? {
+            return Err(unknown(&format!("txid {txid}, or a process is working on it")));
+        }
+        output.result(&json!({"txid": txid, "status": "forgotten"}), || {
+            format!("forgot {txid}; this stops no signed payment")
+        });
+        Ok(())
+    }
+
+    async fn cancel(&self, wallet: &Wallet, file: Option<DraftFile<'_>>, output: Output) -> Result<(), Error> {
+        let held = match &self.id {
+            Some(id) => Some(HeldId::new(wallet, id).await?),
+            None => None,
         };
-        // The hints of these errors are about paying.
-        cancelled.map(|()| Exit::Ok).map_err(|error| match error {
-            Error::AlreadyPaid(paid) => too_late(paid),
+        let txid = self.payment(wallet).await?;
+        let by = match (txid, file) {
+            (None, _) => None,
+            (Some(txid), None) => self.stop(wallet, txid).await?,
+            (Some(txid), Some(file)) => {
+                return file.export(wallet, &wallet.draft_cancellation(txid, self.fee_rate).await?, output).await;
+            }
+        };
+        if let Some(held) = held {
+            held.ensure_unpaid(output).await?;
+        }
+        output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), || {
+            let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
+            let fact = txid.map_or_else(
+                || "no payment of this id is final or under way".to_owned(),
+                |txid| format!("{txid} can never be final, since {cause} spent its coins"),
+            );
+            format!("{}: {fact}", styled(GOOD, "cancelled"))
+        });
+        if self.id.is_some() {
+            output.detail("the id is free, so a later try would pay it");
+        }
+        Ok(())
+    }
+
+    /// Spends the coins of a payment, and returns the transaction that rules it out.
+    async fn stop(&self, wallet: &Wallet, txid: Txid) -> Result<Option<Txid>, Error> {
+        wallet.cancel(txid, self.fee_rate, Duration::from_secs(self.wait)).await.map_err(|error| match error {
             Error::NotFinal { reason, .. } => Error::Limit(format!(
                 "{reason}; {txid} is not cancelled yet. Repeat this command, with another --rpc if needed, or give the \
                  payment up with --forget"

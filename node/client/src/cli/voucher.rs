@@ -5,6 +5,7 @@ use super::output::Output;
 use super::paying::{amount, id};
 use super::receipt::qr_code;
 use super::source::WalletSource;
+use super::succession::refuse_id_of_other;
 use crate::exit::Exit;
 use crate::wallet::{AmountError, Voucher, format_time, read_page_url};
 use crate::{Error, Order, Wallet};
@@ -47,7 +48,7 @@ pub struct CreateArgs {
 impl VoucherCommand {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         match self {
-            Self::Create(args) => args.run(&source.open_for(Some(&args.name), node, output).await?, output).await,
+            Self::Create(args) => args.run(&source.open_for(Some(&args.id()), node, output).await?, output).await,
             Self::Revoke { voucher } => revoke(&source.open(node, output).await?, voucher, output).await,
         }
         .map(|()| Exit::Ok)
@@ -55,6 +56,10 @@ impl VoucherCommand {
 }
 
 impl CreateArgs {
+    fn id(&self) -> String {
+        format!("voucher {}", self.name)
+    }
+
     async fn page(&self, wallet: &Wallet) -> Result<String, Error> {
         let chain = wallet.chain();
         let why = match &self.page {
@@ -75,12 +80,15 @@ impl CreateArgs {
             return Err(crate::wallet::BuildError::Dust(self.amount).into());
         }
         let gross = self.amount.checked_add(Voucher::FEE).ok_or(AmountError::TooLarge)?;
-        let order = Order::new(voucher.owner(), gross).with_memo("voucher").with_id(format!("voucher {}", self.name));
+        let order = Order::new(voucher.owner(), gross).with_memo("voucher").with_id(self.id());
+        refuse_id_of_other(wallet, &self.id(), |_| false, output).await?;
         let (txid, is_earlier) = match wallet.pay(&order).await {
             Ok(paid) => (paid.txid, paid.earlier),
             // No other order pays this address.
             Err(Error::PaidByCopy(txid)) => (txid, true),
-            Err(Error::IdInUse(_)) => return Err(Error::input("a voucher of this name has another amount")),
+            Err(Error::IdInUse(_)) => {
+                return Err(Error::input("a voucher of this name has another amount, or is of an inherited wallet"));
+            }
             Err(error) => return Err(error),
         };
         wallet.journal.flush().await;

@@ -1,9 +1,11 @@
 //! The export of a history for spreadsheets.
 
+use super::cells::text_cell;
 use super::{Booking, Entry, Movement};
-use crate::text::printable;
 use crate::wallet::format_time;
+use std::collections::BTreeMap;
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
 
 /// Returns the final entries of a history as CSV for spreadsheets: oldest first, one row per payee.
 ///
@@ -11,21 +13,23 @@ use timecoin_protocol::amount::Amount;
 /// payment that is in no block yet has none.
 #[must_use]
 pub fn to_csv(entries: &[Entry], decimal_comma: bool) -> String {
-    Csv { decimal_comma, has_details: false }.text(entries, None)
+    Csv { decimal_comma, has_details: false, ids: &BTreeMap::new() }.text(entries, None)
 }
 
 /// The form of an export.
 #[derive(Clone, Copy)]
-pub(crate) struct Csv {
+pub(crate) struct Csv<'a> {
     pub(crate) decimal_comma: bool,
-    /// Whether each movement has a row, which ends with its kind, its address and the amount moved.
+    /// Whether each movement has a row, which ends with its kind, its address, the amount moved and its id.
     pub(crate) has_details: bool,
+    /// The ids that the wallet gave its payments.
+    pub(crate) ids: &'a BTreeMap<Txid, String>,
 }
 
 /// The cells of a row: those of every export, and the details.
-type Row = ([String; 8], [String; 3]);
+type Row = ([String; 8], [String; 4]);
 
-impl Csv {
+impl Csv<'_> {
     /// Returns the file. The rows of a `period` stand between its opening and its closing balance, each of which comes
     /// with its date, and a further column names the time zone.
     pub(crate) fn text(self, entries: &[Entry], period: Option<[(&str, u64); 2]>) -> String {
@@ -44,7 +48,8 @@ impl Csv {
         let rows = entries.iter().rev().filter(|entry| entry.is_final()).flat_map(|entry| self.rows(entry));
         // Without a byte-order mark, Excel does not read UTF-8.
         let names = ["\u{feff}date", "amount", "fee", "payee", "payer", "memo", "balance", "txid"];
-        let mut text = line((names.map(str::to_owned), ["kind", "address", "moved"].map(str::to_owned)), "timezone");
+        let mut text =
+            line((names.map(str::to_owned), ["kind", "address", "moved", "id"].map(str::to_owned)), "timezone");
         text.extend(opening.into_iter().chain(rows).chain(closing).map(|row| line(row, "UTC")));
         text
     }
@@ -54,12 +59,14 @@ impl Csv {
         let mut fee = i128::from(*fee);
         let mut balance = balance.zip(*amount).map(|(balance, amount)| i128::from(balance) - i128::from(amount));
         let mut rows = Vec::new();
-        for (amount, payee, details) in self.shares(&entry.booking) {
+        let id = self.ids.get(&entry.txid).map(|id| text_cell(id, self.decimal_comma)).unwrap_or_default();
+        for (amount, payee, [kind, address, moved]) in self.shares(&entry.booking) {
             balance = balance.zip(amount).map(|(balance, amount)| balance + amount);
             let [amount, fee, balance] =
                 [amount, Some(std::mem::take(&mut fee)), balance].map(|units| self.number(units));
             let date = date_cell(date.as_deref().unwrap_or_default());
             let memo = text_cell(memo, self.decimal_comma);
+            let details = [kind, address, moved, id.clone()];
             rows.push(([date, amount, fee, payee, payers.join(" "), memo, balance, entry.txid.to_string()], details));
         }
         rows
@@ -101,49 +108,4 @@ impl Csv {
 /// Turns a date in RFC 3339 into one that spreadsheets recognize.
 fn date_cell(date: &str) -> String {
     date.replace('T', " ").replace('Z', "")
-}
-
-/// Quotes a stranger's text so that a spreadsheet takes it for neither a formula nor a number.
-///
-/// A spreadsheet that splits rows at the other separator ignores the quotes, so a formula after
-/// that separator is defused too. A sign that calls nothing, as in `-5%`, stays.
-fn text_cell(text: &str, decimal_comma: bool) -> String {
-    let text = printable(text);
-    let may_call = text.contains(['(', '|', '!']);
-    let mut cell = String::new();
-    for (at, part) in text.split_inclusive(if decimal_comma { ',' } else { ';' }).enumerate() {
-        let start = part.trim_start();
-        let is_formula = start.starts_with(['=', '@', '"']) || start.starts_with(['+', '-']) && may_call;
-        if at == 0 && !part.starts_with(char::is_alphabetic) || is_formula {
-            cell.push('\'');
-        }
-        cell += part;
-    }
-    format!("\"{}\"", cell.replace('"', "\"\""))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn text_from_strangers_stays_text_in_a_spreadsheet() {
-        for (memo, decimal_comma, cell) in [
-            ("order 17, tea", false, r#""order 17, tea""#),
-            ("=1+1", false, r#""'=1+1""#),
-            ("\t@SUM(A1)", false, r#""' @SUM(A1)""#),
-            ("007", false, r#""'007""#),
-            ("a;=1\r\n=2", false, r#""a;'=1  =2""#),
-            ("a;-SUM(A1)", false, r#""a;'-SUM(A1)""#),
-            ("a\",+cmd|x", true, r#""a"",'+cmd|x""#),
-        ] {
-            assert_eq!(text_cell(memo, decimal_comma), cell);
-        }
-    }
-
-    /// Regression test: the export turned this memo into `tea,' -5%`.
-    #[test]
-    fn a_harmless_sign_stays_as_it_is() {
-        assert_eq!([false, true].map(|comma| text_cell("tea, -5%", comma)), ["\"tea, -5%\""; 2]);
-    }
 }

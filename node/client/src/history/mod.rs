@@ -6,6 +6,7 @@
 //! the losses that no transaction shows, and `statement` adds the balances. An entry's amount less its fee is the change
 //! of the balance, which includes stake.
 
+mod cells;
 mod csv;
 mod cutoff;
 mod entry;

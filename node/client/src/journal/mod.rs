@@ -7,6 +7,7 @@
 //! | `open/KEY-RANDOM.record` | a [`Record`]. The paying process claims it, which reserves its coins |
 //! | `done/TXID` | empty for a final transaction, `submitted` for one without a record, `forgotten` for one that was given up, or the txid of the attempt that won |
 //! | `done/id-HASH` | the payment of an id |
+//! | `done/id-HASH.forgotten/TXID` | an attempt of an id that the command line has forgotten |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
 //! | `done/TOPIC.refunds/TXID-UNITS` | empty, for each refund of a payment |
 //! | `copies.json` | the progress of the search for payments by copies of the wallet |
@@ -15,7 +16,11 @@
 //!
 //! A payment's entries in `done/` are written before its record leaves `open/`.
 
+#[cfg(not(target_family = "wasm"))]
+mod ids;
 mod record;
+#[cfg(not(target_family = "wasm"))]
+mod succession;
 
 pub(crate) use record::Record;
 pub use record::Stage;

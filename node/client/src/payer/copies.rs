@@ -22,6 +22,8 @@ use timecoin_protocol::transaction::TransactionBody;
 
 /// Number of listed transactions from which the progress is saved. Twice as many fit the first page.
 const SAVE_AFTER: usize = 50;
+/// The key that every payment fits.
+pub(crate) const ANY_ORDER: &str = "any";
 
 /// The progress of the search. It only saves time: without it, the search begins again.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -102,6 +104,33 @@ impl Wallet {
             return Ok(Fits::default());
         }
         Search { wallet: self, addresses: run.owners.len(), key: run.order.key(), open, resumed }.run().await
+    }
+
+    /// Searches as a payment of `id` would, for orders with these keys. Returns the payments that fit, and the reason why
+    /// there may be more. A node may still list the attempts of a `cancelled` record, which are no copy's.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn copied_for(
+        &self,
+        id: &str,
+        keys: Vec<String>,
+        cancelled: Option<&Record>,
+    ) -> Result<(Vec<Txid>, Option<Error>), Error> {
+        let addresses = self.start(&crate::Order::many([]).with_id(id)).await?.owners.len();
+        let open = self.journal.lock().await?;
+        let text = self.chain.host().read(self.journal.copies_file()).await?;
+        let mut progress: Progress = text.and_then(|text| crate::json::parse(&text)).unwrap_or_default();
+        // A payment warns of missing blocks once, and then goes on after them. Here they count each time.
+        if progress.lacks_below > 0 {
+            progress = Progress { payments: progress.payments, ..Progress::default() };
+        }
+        let (mut txids, mut doubt) = (Vec::new(), None);
+        for key in keys {
+            let search = Search { wallet: self, addresses, key, open: &open, resumed: cancelled };
+            let fits = self.at_best_node(|is_strict| search.at_one_node(progress.clone(), is_strict)).await?;
+            txids.extend(fits.finals.into_iter().chain(fits.pending));
+            doubt = doubt.or(fits.doubt);
+        }
+        Ok((txids, doubt))
     }
 
     /// Fails if a copy has paid the order of a draft while its file was away.
@@ -207,9 +236,14 @@ impl Search<'_> {
             chain.host().write(self.wallet.journal.copies_file(), json!(progress).to_string()).await?;
         }
         let mut bodies = chain.bodies(&pending, Presence::Expected).await?.into_iter().flatten();
-        let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
+        let takes_all = cfg!(not(target_family = "wasm")) && self.key == ANY_ORDER;
+        let fit = bodies.find(|body| self.wallet.is_own(body) && (takes_all || keys_paid_by(body).contains(&self.key)));
+        let known = match takes_all {
+            true => progress.payments.values().flatten().copied().collect(),
+            false => progress.payments.get(&self.key).cloned().unwrap_or_default(),
+        };
         let mut finals = Vec::new();
-        for txid in progress.payments.get(&self.key).cloned().unwrap_or_default() {
+        for txid in known {
             // An id may have adopted it since.
             if !matches!(self.open.author(txid).await?, Author::Journal) {
                 finals.push(txid);

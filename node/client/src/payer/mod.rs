@@ -32,6 +32,8 @@ mod unfinished;
 mod vouchers;
 mod wallet;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use copies::ANY_ORDER;
 pub use keys::Signer;
 pub(crate) use live::PayFailure;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Follows `node/docs/SHOP.md` and `node/docs/PAYOUTS.md`, with a node of one's own, on a mainnet, and as a rehearsal.
 #![cfg(unix)]
 
+use crate::page::section;
 use crate::remedies::site::{FUNDS, LONG, Site, time, toml_block, word_after};
 use timecoin_harness::{Dev, Port, Process, has_programs};
 use timecoin_node::config::read_genesis;
@@ -12,6 +13,7 @@ use timecoin_testkit::{bond, devnet};
 
 const SHOP: &str = include_str!("../../../docs/SHOP.md");
 const PAYOUTS: &str = include_str!("../../../docs/PAYOUTS.md");
+const KEYS: &str = include_str!("../../../docs/KEYS.md");
 const CHECKPOINTS: &str = include_str!("../../../docs/CHECKPOINTS.md");
 const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 /// The command that shows the webhook's last booking.
@@ -93,6 +95,9 @@ fn a_shop_with_its_own_node_takes_payments_and_pays_out() {
     // Off a mainnet, the reader skips that command.
     let page = shop_guide(&site).replace("export TIME_CLI_TRUST=", "# ");
     let _jobs = follow(&mut site, &page, &port);
+    // Regression test: the refund had no date yet, and hledger refused the file.
+    let accounts = site.output("cat accounts.csv");
+    assert!(accounts.lines().skip(1).all(|row| row.starts_with("20")) && accounts.contains("closing"), "{accounts}");
 
     // The running watcher gets back in after a restart of the node.
     site.stop("shop-node");
@@ -153,4 +158,9 @@ fn the_rehearsal_of_a_payout_pays_once() {
     prepare(&mut site);
     let _dev = rehearse(&mut site);
     follow(&mut site, &PAYOUTS.replace("time-cli send", "time-cli send --dev"), &Port::reserve());
+
+    site.run("time-cli --keystore new-wallet.json wallet create --network devnet");
+    follow(&mut site, section(KEYS, "Keep the paid ids"), &Port::reserve());
+    let repeated = site.output("time-cli --keystore new-wallet.json send $PAYEE 1.5 --id payout-17 --memo payout-17");
+    assert!(repeated.contains("an earlier try paid this"), "{repeated}");
 }

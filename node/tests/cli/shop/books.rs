@@ -170,3 +170,37 @@ fn a_closed_period_proves_only_its_own_payments() {
     assert_eq!(["", "--since 2020"].map(export), before);
     assert_eq!(receipts.try_iter().count(), 4);
 }
+
+/// Regression test: `#1001` became `'#1001`, and no longer matched its order.
+#[test]
+fn references_are_exported_as_they_were_sent() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let cells = ["#1001", "3f2a9c1e-7b4d-4e0a-9c55-0d1f6b8a2e77", "2027-INV-0042", "'007", "'=1+1"];
+    for cell in cells {
+        net.send(ANN, &shop, &format!("1 --memo {}", cell.trim_start_matches('\'')));
+    }
+    let csv = net.cli(&format!("history {shop} --csv")).ok().out;
+    assert!(cells.iter().all(|cell| csv.contains(&format!(",\"{cell}\","))), "{csv}");
+}
+
+#[test]
+fn the_detailed_export_and_the_json_name_the_id_of_a_payout() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    net.send(RICH, &net.create_wallet(), "10");
+    let txid = net.cli(&format!("send {shop} 1 --id payout-17")).first_line();
+    net.await_empty_pool();
+    let end = next_second();
+    for period in [String::new(), format!("--until {end}")] {
+        let export = |form: &str| net.cli(&format!("history {period} {form}")).ok();
+        let csv = export("--csv --details").out;
+        let rows = Vec::from_iter(csv.lines().filter(|row| row.ends_with(",\"payout-17\"")));
+        assert!(matches!(rows[..], [row] if row.contains(&txid)), "{csv}");
+        assert!(!export("--csv").out.contains("payout-17"));
+        let value = export("--json").json();
+        let entries = value.get("transactions").unwrap_or(&value);
+        assert_eq!([entries[0].get("id"), entries[1].get("id")], [Some(&json!("payout-17")), Some(&Value::Null)]);
+    }
+    assert_eq!(net.cli(&format!("history {shop} --json")).json()[0]["id"], Value::Null);
+}

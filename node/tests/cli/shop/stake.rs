@@ -65,10 +65,10 @@ fn a_bond_and_its_withdrawal_cost_only_their_fees() {
     let own = net.address(ANN);
     let details =
         Vec::from_iter(plain.lines().map(|row| detailed.lines().find_map(|line| line.strip_prefix(row)).unwrap()));
-    let expected = ",kind,address,moved ,income,ANN,2000 ,bond,ANN,1000 ,withdrawal,ANN,999.99999";
+    let expected = ",kind,address,moved,id ,income,ANN,2000, ,bond,ANN,1000, ,withdrawal,ANN,999.99999,";
     assert_eq!(details.join(" ").replace(&own, "ANN"), expected);
-    assert_eq!(detailed.matches(&format!(",genesis,{own},100\r")).count(), 3, "{detailed}");
-    assert!(ann(&net, "history --csv --details --since 2020").out.contains("txid,timezone,kind,address,moved\r"));
+    assert_eq!(detailed.matches(&format!(",genesis,{own},100,\r")).count(), 3, "{detailed}");
+    assert!(ann(&net, "history --csv --details --since 2020").out.contains("txid,timezone,kind,address,moved,id\r"));
 }
 
 /// Regression test: the loss appeared only when the money was spent, and as a fee.

@@ -1,0 +1,122 @@
+//! Decides whether an id is unpaid, for `cancel --id`.
+//!
+//! The journal's record is only one way in which an id can be paid. The others are a command that has not signed yet, an
+//! attempt that was forgotten, a wallet that this one has replaced, and a copy of this wallet. The chain has no ids, so a
+//! copy's payment is recognized by its contents. If no try here has left those, any payment by a copy may be the one.
+
+use super::output::Output;
+use super::succession::refuse_id_of_other;
+use super::tries::Tries;
+use crate::history::PROOFS_AT_ONCE;
+use crate::journal::Record;
+use crate::payer::ANY_ORDER;
+use crate::rpc::Presence;
+use crate::send::is_cancellation;
+use crate::{Error, Wallet};
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{Lock, TransactionBody};
+
+/// An id that no command can begin to pay while this process runs.
+pub(super) struct HeldId<'a> {
+    wallet: &'a Wallet,
+    id: &'a str,
+    /// The keys of the orders that were tried under the id.
+    keys: Vec<String>,
+    /// The id's record, as it was before its cancellation.
+    record: Option<Record>,
+}
+
+/// Returns whether an order with an id can have made a transaction.
+fn may_have_id(body: &TransactionBody) -> bool {
+    !is_cancellation(body) && !body.outputs.iter().any(|output| matches!(output.lock, Lock::Unbonding { .. }))
+}
+
+impl<'a> HeldId<'a> {
+    /// Holds an id, or fails if a command is trying to pay it.
+    pub(super) async fn new(wallet: &'a Wallet, id: &'a str) -> Result<Self, Error> {
+        let tries = Tries::of(&wallet.journal.state, wallet.home(), id);
+        tries.exclude()?;
+        let record = wallet.journal.peek().await?.take(|record| record.facts.id.as_deref() == Some(id));
+        // The record is about to be removed, and the command may be repeated.
+        if let Some(record) = &record {
+            tries.note(&record.facts.key);
+        }
+        Ok(Self { wallet, id, keys: tries.keys(), record })
+    }
+
+    /// Fails if the id may be paid, although its record is cancelled or it has none.
+    pub(super) async fn ensure_unpaid(&self, output: Output) -> Result<(), Error> {
+        let (wallet, id) = (self.wallet, self.id);
+        let is_open_ended = self.keys.is_empty() || self.keys.iter().any(|key| key == ANY_ORDER);
+        refuse_id_of_other(wallet, id, |key| is_open_ended || self.keys.iter().any(|own| own == key), output).await?;
+        self.refuse_own().await?;
+        let keys = if is_open_ended { vec![ANY_ORDER.to_owned()] } else { self.keys.clone() };
+        let (copied, doubt) = wallet.copied_for(id, keys, self.record.as_ref()).await?;
+        for txids in copied.chunks(PROOFS_AT_ONCE) {
+            for body in wallet.chain().bodies(txids, Presence::Expected).await? {
+                let body = body?;
+                if may_have_id(&body) {
+                    return Err(self.paid_by_copy(body.txid(), !is_open_ended));
+                }
+            }
+        }
+        match doubt {
+            // The answer about the signed payment is proven, and a wallet without an archive node needs it too.
+            Some(doubt) if self.record.is_some() => {
+                output.warn(&format!("has a copy of this wallet paid this id? {doubt}"));
+            }
+            Some(doubt) => {
+                output.warn(&format!("the id {id:?} is not cancelled, since a copy of this wallet may have paid it"));
+                return Err(doubt);
+            }
+            None if self.keys.is_empty() => {
+                output.warn(&format!("this state directory knows no try of the id {id:?}; check it, and the keystore"));
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Fails if an attempt from this state directory is final, or can still become so.
+    async fn refuse_own(&self) -> Result<(), Error> {
+        let (chain, id) = (self.wallet.chain(), self.id);
+        let open = self.wallet.journal.peek().await?;
+        if let Some(done) = open.payment_of_id(id).await? {
+            return Err(Error::AlreadyPaid(done.paid.txid));
+        }
+        // Programs and earlier releases do not take the id's lock.
+        if open.records.iter().any(|record| record.facts.id.as_deref() == Some(id) && !record.live().is_empty()) {
+            return Err(Error::input("another process is paying this id; stop that first"));
+        }
+        for attempt in open.forgotten(id).await? {
+            let only = std::slice::from_ref(&attempt);
+            if let Some(paid) = chain.winner(only).await {
+                return Err(Error::AlreadyPaid(paid.txid));
+            }
+            if chain.spender_in_history(only).await.is_none() {
+                return Err(Error::Limit(format!(
+                    "the id {id:?} is not cancelled: its payment {} was forgotten, and can become final until its coins \
+                     are spent. Run `time-cli send {} all`, and repeat this command",
+                    attempt.txid(),
+                    chain.address(&self.wallet.home())
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn paid_by_copy(&self, txid: Txid, is_equal: bool) -> Error {
+        let why = if is_equal {
+            format!(
+                "a copy of this wallet has made an equal payment, {txid}. Record it for the id that it paid: repeat that \
+                 id's command with --paid-by {txid}"
+            )
+        } else {
+            format!(
+                "this state directory does not know its contents, and a copy of this wallet has made payments, such as \
+                 {txid}. Ask with the copy's state directory, or look for the payee in `time-cli history --csv`"
+            )
+        };
+        Error::Limit(format!("the id {:?} may be paid: {why}", self.id))
+    }
+}
