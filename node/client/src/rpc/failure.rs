@@ -136,6 +136,8 @@ fn transport_hint(why: &str) -> &'static str {
         "the node limits its clients; try again later, or use another node"
     } else if ["(HTTP status 3", "(HTTP status 404", "(HTTP status 405"].iter().any(|status| why.contains(status)) {
         "this URL serves no JSON-RPC; check its port and its path, such as /rpc"
+    } else if cfg!(not(target_family = "wasm")) && why.contains("the proxy ") {
+        "if the node needs a proxy, check https_proxy, http_proxy or all_proxy; if not, check that the node is running"
     } else {
         "is the node running, and is this its rpc.listen or rpc.public_listen?"
     }

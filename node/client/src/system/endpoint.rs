@@ -4,7 +4,7 @@
 //! start.
 
 use super::route::{Route, Routes};
-use super::tunnel;
+use super::{Sender, tunnel};
 use crate::host::Reply;
 use crate::text::{clean_text, printable, read_text, seconds};
 use crate::{Rejection, RpcFailure};
@@ -62,8 +62,8 @@ pub(super) struct Endpoint {
     /// The URL without user and password.
     pub(super) url: String,
     routes: Routes,
-    direct: Agent,
-    proxied: Option<Agent>,
+    direct: Sender,
+    proxied: Option<Sender>,
     cookie: Option<PathBuf>,
     authorization: Mutex<Option<HeaderValue>>,
 }
@@ -110,9 +110,10 @@ impl Endpoint {
         let authorization =
             user.and_then(|user| basic(&percent_encoding::percent_decode_str(user).collect::<Vec<_>>()));
         let routes = Routes::new(scheme, &uri, user.is_some() || cookie.is_some());
-        let direct = agent(None, tls_for(&url));
+        let direct = Sender::new(&url, None, |_| agent(None, tls_for(&url)));
         // The proxy may speak TLS although the node does not.
-        let proxied = routes.proxy.clone().map(|proxy| agent(Some(proxy), tls_for("https")));
+        let proxied =
+            routes.proxy.as_ref().map(|proxy| Sender::new(&url, Some(proxy), |proxy| agent(proxy, tls_for("https"))));
         Ok(Self {
             url,
             routes,
@@ -185,13 +186,15 @@ impl Endpoint {
         request: &str,
         timeout: Duration,
     ) -> Result<Result<Reply, ureq::Error>, RpcFailure> {
-        let agent = self.proxied.as_ref().filter(|_| route == Route::Proxy).unwrap_or(&self.direct);
+        let sender = self.proxied.as_ref().filter(|_| route == Route::Proxy).unwrap_or(&self.direct);
         let limit = Some(route.connect_timeout());
         let post = |authorization: Option<HeaderValue>| {
-            let config = agent.post(&self.url).config().timeout_global(Some(timeout)).timeout_connect(limit);
-            let post = config.timeout_resolve(limit.filter(|_| route == Route::Quick)).build();
-            let post = authorization.into_iter().fold(post, |post, value| post.header("authorization", value));
-            let mut response = post.content_type("application/json").send(request)?;
+            let mut response = sender.send(|agent| {
+                let config = agent.post(&self.url).config().timeout_global(Some(timeout)).timeout_connect(limit);
+                let post = config.timeout_resolve(limit.filter(|_| route == Route::Quick)).build();
+                let post = authorization.iter().fold(post, |post, value| post.header("authorization", value));
+                post.content_type("application/json").send(request)
+            })?;
             let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX.into()).read_to_vec()?;
             Ok(Reply { status: response.status().as_u16(), retry_after: retry_after(&response), body })
         };

@@ -3,13 +3,15 @@
 mod endpoint;
 mod proxy;
 mod route;
+mod sender;
 mod storage;
 mod tunnel;
 
 pub(crate) use endpoint::tls_for;
-pub(crate) use proxy::proxy_for;
+pub(crate) use proxy::{Choice as ProxyChoice, proxy_for};
+pub(crate) use sender::Sender;
 #[cfg(test)]
-pub(crate) use {endpoint::tls_provider, proxy::tunnel_through};
+pub(crate) use {endpoint::tls_provider, proxy::parse as parse_proxy};
 
 use crate::host::{Claim, Host, News, Reply, Task};
 use crate::rpc::{ADDRESS_SUBSCRIPTION, CALL_TIMEOUT};

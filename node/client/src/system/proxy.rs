@@ -1,42 +1,63 @@
 //! Chooses the proxy of a webhook or a node from the usual environment variables.
 
 use crate::text::clean_text;
+use percent_encoding::percent_decode_str;
 use std::net::IpAddr;
 use ureq::{Proxy, ProxyProtocol};
 
+/// The proxy for a server, or the reason why that of the environment cannot be used. The reason holds no password.
+pub(crate) type Choice = Result<Option<Proxy>, String>;
+
 /// Returns the environment's proxy for a server.
-pub(crate) fn proxy_for(scheme: &str, host: &str, port: u16) -> Option<Proxy> {
-    choose(scheme, host, port, |name| std::env::var(name).ok())
+pub(crate) fn proxy_for(scheme: &str, host: &str, port: u16) -> Choice {
+    choose(scheme, host, port, |name| Some(std::env::var_os(name)?.to_string_lossy().into_owned()))
 }
 
-/// Returns the proxy for a server. `variable` returns the value of an environment variable.
-///
-/// A variable that names no HTTP or HTTPS proxy is skipped: this build cannot speak SOCKS.
-fn choose(scheme: &str, host: &str, port: u16, variable: impl Fn(&str) -> Option<String>) -> Option<Proxy> {
+/// Returns the first usable proxy for a server. `variable` returns the value of an environment variable.
+fn choose(scheme: &str, host: &str, port: u16, variable: impl Fn(&str) -> Option<String>) -> Choice {
     let host = &host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
-    let values = |name: &str| [variable(name), variable(&name.to_uppercase())].into_iter().flatten();
-    let exempts = |list: String| clean_text(&list).split([',', ' ']).any(|entry| is_exempt(host, port, entry));
-    if is_loopback(host) || values("no_proxy").any(exempts) {
-        return None;
+    let settings = |name: &str| {
+        let names = [name.to_owned(), name.to_uppercase()].into_iter();
+        names.filter_map(|name| Some((clean_text(&variable(&name)?).to_owned(), name)))
+    };
+    let exempts = |(list, _): (String, _)| list.split([',', ' ']).any(|entry| is_exempt(host, port, entry));
+    if is_loopback(host) || settings("no_proxy").any(exempts) {
+        return Ok(None);
     }
+    let mut unusable = None;
     let own_variable = format!("{scheme}_proxy");
-    let settings = values(&own_variable).chain(values("all_proxy"));
-    let mut proxies = settings.filter_map(|setting| tunnel_through(clean_text(&setting)));
-    proxies.find(|proxy| matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https))
+    for (url, name) in settings(&own_variable).chain(settings("all_proxy")).filter(|(url, _)| !url.is_empty()) {
+        match parse(&url) {
+            Ok(proxy) => return Ok(Some(proxy)),
+            Err(why) => unusable = unusable.or(Some(format!("the proxy in {name} was not tried, since {why}"))),
+        }
+    }
+    unusable.map_or(Ok(None), Err)
 }
 
-/// Returns the proxy at `url`, which gets a `CONNECT` also for plain HTTP. Otherwise its refusal would pass for an
-/// answer of the shop or the node.
-pub(crate) fn tunnel_through(url: &str) -> Option<Proxy> {
-    let parsed = Proxy::new(url).ok()?;
-    let mut proxy = Proxy::builder(parsed.protocol()).host(parsed.host()).port(parsed.port()).force_tunnel(true);
-    if let Some(user) = parsed.username() {
-        proxy = proxy.username(user);
+/// Reads the URL of a proxy. As with curl, its user and password may hold characters that a URL may not.
+pub(crate) fn parse(url: &str) -> Result<Proxy, &'static str> {
+    const MALFORMED: &str = "it is not a URL like http://USER:PASSWORD@HOST:PORT";
+    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+    let protocol = match scheme.to_ascii_lowercase().as_str() {
+        "http" => ProxyProtocol::Http,
+        "https" => ProxyProtocol::Https,
+        other if other.starts_with("socks") => return Err("SOCKS is not supported"),
+        _ => return Err(MALFORMED),
+    };
+    let (credentials, server) = rest.rsplit_once('@').unwrap_or(("", rest));
+    let server = Proxy::new(&format!("{protocol}://{server}")).map_err(|_| MALFORMED)?;
+    // The library takes a port that is no number for the default one.
+    if server.uri().port().is_none() && server.uri().authority().is_some_and(|all| all != server.host()) {
+        return Err(MALFORMED);
     }
-    if let Some(password) = parsed.password() {
-        proxy = proxy.password(password);
+    let mut proxy = Proxy::builder(protocol).host(server.host()).port(server.port());
+    if !credentials.is_empty() {
+        let decode = |text| percent_decode_str(text).decode_utf8().map_err(|_| "its user or password is not UTF-8");
+        let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
+        proxy = proxy.username(&decode(user)?).password(&decode(password)?);
     }
-    proxy.build().ok()
+    proxy.build().map_err(|_| MALFORMED)
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -80,12 +101,12 @@ fn is_in_network(host: &str, network: &str, bits: &str) -> Option<bool> {
 mod tests {
     use super::*;
 
-    /// Returns the host of the chosen proxy, or "direct".
+    /// Returns the host of the chosen proxy, or "direct", or the reason for having none.
     fn route(url: &str, variables: &[(&str, &str)]) -> String {
         let variable = |wanted: &str| variables.iter().find(|(name, _)| *name == wanted).map(|(_, v)| (*v).to_owned());
         let uri: ureq::http::Uri = url.parse().unwrap();
         let proxy = choose(uri.scheme_str().unwrap(), uri.host().unwrap(), uri.port_u16().unwrap_or(80), variable);
-        proxy.as_ref().map_or("direct", Proxy::host).to_owned()
+        proxy.map_or_else(|why| why, |proxy| proxy.as_ref().map_or("direct", Proxy::host).to_owned())
     }
 
     /// Regression test: `HTTPS_PROXY` captured a webhook to `http://127.0.0.1`.
@@ -105,7 +126,36 @@ mod tests {
         assert_eq!(route("https://shop.example", &variables), "secure");
         assert_eq!(route("http://shop.example", &variables), "all");
         assert_eq!(route("http://shop.example", &variables[..2]), "direct");
-        assert_eq!(route("http://shop.example", &[("ALL_PROXY", "socks5://p:1")]), "direct");
+        assert_eq!(route("http://shop.example", &[("http_proxy", "socks5://p:1"), ("ALL_PROXY", "all:1")]), "all");
+    }
+
+    /// Regression test: the first two were dropped without a word.
+    #[test]
+    fn user_and_password_are_read_as_curl_reads_them() {
+        for (url, user, password) in [
+            (r"http://CORP\ann:secret@p:1", r"CORP\ann", "secret"),
+            ("ann:se^cret@p:1", "ann", "se^cret"),
+            ("HTTP://CORP%5Cann:p%40ss:%@p:1/", r"CORP\ann", "p@ss:%"),
+            ("https://ann@corp:s#e/c ü@p:1", "ann@corp", "s#e/c ü"),
+        ] {
+            let proxy = parse(url).unwrap();
+            assert_eq!((proxy.username(), proxy.password()), (Some(user), Some(password)), "{url}");
+            assert_eq!((proxy.host(), proxy.port()), ("p", 1), "{url}");
+        }
+    }
+
+    #[test]
+    fn a_setting_that_cannot_be_used_is_named_without_its_password() {
+        for (url, cause) in [
+            ("socks5h://ann:secret@p:1", "SOCKS"),
+            ("ftp://ann:secret@p:1", "not a URL"),
+            ("http://ann:secret@p:port", "not a URL"),
+            ("http://ann:secret@", "not a URL"),
+            ("http://ann:secret%ff@p:1", "UTF-8"),
+        ] {
+            let said = route("https://shop.example", &[("HTTPS_PROXY", url)]);
+            assert!(said.contains("HTTPS_PROXY") && said.contains(cause) && !said.contains("secret"), "{url}: {said}");
+        }
     }
 
     #[test]

@@ -15,6 +15,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for a direct connection before the proxy is tried. Behind a firewall that drops packets,
 /// each command waits this long.
 const HEAD_START: Duration = Duration::from_secs(1);
+/// The reason for avoiding a proxy that could read a secret.
+const WITHHELD: &str = "the proxy was not tried, since a cookie, password or query passes it only with https://";
 
 /// A way to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +40,8 @@ pub(super) struct Routes {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) proxy: Option<Proxy>,
-    /// Whether the environment names a proxy that must not be used, since it could read a secret.
-    is_withheld: bool,
+    /// The reason why the environment's proxy is not used.
+    unused: Option<String>,
     /// The route of the last answer.
     last: Mutex<Option<Route>>,
 }
@@ -49,11 +51,14 @@ impl Routes {
         let is_encrypted = scheme == "https";
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
         let port = uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
-        let mut proxy = proxy::proxy_for(scheme, &host, port);
         // A query may hold an access token.
         let has_secret = has_password || uri.query().is_some();
-        let is_withheld = proxy.take_if(|_| has_secret && !is_encrypted).is_some();
-        Self { host, port, proxy, is_withheld, last: Mutex::new(None) }
+        let (proxy, unused) = match proxy::proxy_for(scheme, &host, port) {
+            Ok(Some(_)) if has_secret && !is_encrypted => (None, Some(WITHHELD.to_owned())),
+            Ok(proxy) => (proxy, None),
+            Err(why) => (None, Some(why)),
+        };
+        Self { host, port, proxy, unused, last: Mutex::new(None) }
     }
 
     /// Returns the routes in the order in which to try them.
@@ -84,11 +89,7 @@ impl Routes {
                 why.trim_start_matches("io: ")
             ));
         }
-        if self.is_withheld {
-            parts.push(
-                "the proxy was not tried, since a cookie, password or query passes it only with https://".to_owned(),
-            );
-        }
+        parts.extend(self.unused.clone());
         parts.join("; ")
     }
 }

@@ -24,6 +24,11 @@ struct Relay {
 impl Relay {
     /// Starts a relay that answers `CONNECT` with `status`, and passes other requests on.
     fn start(to: SocketAddr, status: u16) -> Self {
+        Self::with(to, status, &["CONNECT"])
+    }
+
+    /// Starts a relay that answers the requests with these `methods` itself.
+    fn with(to: SocketAddr, status: u16, methods: &'static [&str]) -> Self {
         let listener = block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let relay = Self { address: listener.local_addr().unwrap(), heads: Arc::default() };
         let heads = Arc::clone(&relay.heads);
@@ -37,7 +42,7 @@ impl Relay {
                     }
                     heads.lock().unwrap().push_str(&head);
                     let mut far = TcpStream::connect(to).await?;
-                    match head.starts_with("CONNECT") {
+                    match methods.iter().any(|method| head.starts_with(method)) {
                         true => near.write_all(format!("HTTP/1.1 {status} X\r\n\r\n").as_bytes()).await?,
                         false => far.write_all(head.as_bytes()).await?,
                     }
@@ -93,6 +98,30 @@ fn payments_and_subscriptions_reach_a_node_that_only_the_proxy_reaches() {
     }
 }
 
+/// Regression test: Squid tunnels only to port 443 by default, so an `http://` node got 403.
+#[test]
+fn a_proxy_that_refuses_tunnels_forwards_payments_and_a_watcher() {
+    let ((net, public), closed) = (public_net(), Port::reserve());
+    let (proxy, shop) = (Relay::start(public.address(), 403), net.address(SHOP));
+    let setting = format!(r"http://CORP\ann:se^cret@{}", proxy.address);
+    let rpc = format!("--rpc http://{HOST}:{}", closed.address().port());
+    let watch = format!("{rpc} watch {shop} --progress progress --from 1 --exec true");
+    let mut watcher = Process::start(&mut behind(&net, &setting, &watch));
+    let txid = run(&mut behind(&net, &setting, &format!("{rpc} {} send {shop} 1", by(ANN)))).first_line();
+    while watcher.line().unwrap() != format!("{txid} reported") {}
+    assert!(proxy.saw("POST http://") > 0 && proxy.saw("Basic Q09SUFxhbm46c2VeY3JldA==") > 0);
+}
+
+/// Regression test: the error asked whether the node was running.
+#[test]
+fn a_proxy_that_cannot_be_used_is_named() {
+    let (net, closed) = (Net::new(), Port::reserve());
+    let line = format!("--rpc http://{HOST}:{} getblockcount", closed.address().port());
+    let ran = run(&mut behind(&net, &format!("socks5h://ann:secret@{}", closed.address()), &line));
+    assert!(!ran.err.contains("secret") && !ran.err.contains("is the node running"), "{}", ran.err);
+    ran.fails_with("the proxy in http_proxy was not tried, since SOCKS is not supported");
+}
+
 #[test]
 fn a_node_within_reach_answers_whatever_the_proxy_does() {
     let ((net, public), down) = (public_net(), Port::reserve());
@@ -119,7 +148,7 @@ fn a_silent_proxy_is_named_when_the_wallet_turns_to_the_next_node() {
 #[test]
 fn a_proxy_gets_no_secret_and_a_failure_names_it_without_its_own() {
     let (net, closed) = (Net::new(), Port::reserve());
-    let proxy = Relay::start(net.port.address(), 403);
+    let proxy = Relay::with(net.port.address(), 403, &["CONNECT", "POST"]);
     let setting = format!("http://ann:secret@{}", proxy.address);
     let ask = |rpc: &str| behind(&net, &setting, &format!("--rpc http://{rpc} getblockcount"));
     let node = format!("{HOST}:{}", closed.address().port());

@@ -40,7 +40,7 @@ fn shop(answer: &'static str) -> (SocketAddr, mpsc::Receiver<String>) {
 }
 
 fn webhook(url: &str, proxy: Option<ureq::Proxy>, time_limit: Duration) -> Webhook {
-    Webhook::new(WebhookUrl::parse(url).unwrap(), None, proxy, time_limit)
+    Webhook::new(WebhookUrl::parse(url).unwrap(), None, Ok(proxy), time_limit)
 }
 
 async fn post(url: &str) -> Result<(), Declined> {
@@ -108,7 +108,8 @@ async fn a_shop_whose_name_does_not_resolve_is_unavailable() {
         }
     }
     let mut webhook = webhook("http://shop.invalid", None, WAIT_TIMEOUT);
-    webhook.agent = ureq::Agent::with_parts(webhook.agent.config().clone(), DefaultConnector::new(), NoNames);
+    let agent = &mut Arc::get_mut(&mut webhook.sender).unwrap().agent;
+    *agent = ureq::Agent::with_parts(agent.config().clone(), DefaultConnector::new(), NoNames);
     assert_unavailable(webhook.deliver("id", &json!({})).await, "failed to lookup");
 }
 
@@ -136,10 +137,31 @@ async fn a_failed_handshake_is_unavailable_and_names_its_cause() {
 #[tokio::test]
 async fn a_failing_proxy_is_unavailable_and_named_without_its_password() {
     let (address, requests) = shop("407 Proxy Authentication Required");
-    let proxy = crate::system::tunnel_through(&format!("http://ann:secret@{address}")).unwrap();
+    let proxy = crate::system::parse_proxy(&format!("http://ann:secret@{address}")).unwrap();
     let result = webhook("http://shop.invalid", Some(proxy), WAIT_TIMEOUT).deliver("id", &json!({})).await;
     assert_unavailable(result, &format!("through the proxy {address}: CONNECT proxy failed"));
     assert!(requests.recv().unwrap().starts_with("CONNECT shop.invalid:80 "));
+}
+
+/// Regression test: behind a proxy that tunnels only to port 443, no payment arrived.
+#[tokio::test]
+async fn a_proxy_that_refuses_a_tunnel_forwards_and_its_own_answers_refuse_no_payment() {
+    for (answer, expected) in [
+        ("204 No Content", "Ok"),
+        ("400 Bad Request", "Err(Refused"),
+        ("403 Forbidden", "Err(Unavailable"),
+        ("407 Proxy Authentication Required", "Err(Unavailable"),
+        ("500 Oops\r\nx-squid-error: ERR_CANNOT_FORWARD 0", "Err(Unavailable"),
+    ] {
+        let address = listen(move |mut stream| {
+            let is_forwarded = read_request(&stream).starts_with("POST http://shop.invalid/");
+            let answer = if is_forwarded { answer } else { "403 Forbidden" };
+            write!(stream, "HTTP/1.1 {answer}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").unwrap();
+        });
+        let proxy = crate::system::parse_proxy(&address.to_string()).ok();
+        let result = webhook("http://shop.invalid", proxy, WAIT_TIMEOUT).deliver("id", &json!({})).await;
+        assert!(format!("{result:?}").starts_with(expected), "{answer}: {result:?}");
+    }
 }
 
 #[tokio::test]

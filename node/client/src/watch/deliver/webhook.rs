@@ -1,17 +1,17 @@
 //! Posts a payment to a shop, and tells a shop that is down from one that refuses the payment.
 
 use super::url::WebhookUrl;
-use crate::system::tls_for;
+use crate::system::{ProxyChoice, Sender, tls_for};
 use crate::text::printable;
 use crate::watch::Declined;
 use crate::watch::signature::{Secret, signature};
 use rustls::AlertDescription;
 use serde_json::Value;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ureq::http::header::{DATE, RETRY_AFTER};
 use ureq::http::{HeaderMap, Response};
-use ureq::{Agent, Body, Proxy, SendBody, Timeout};
+use ureq::{Agent, Body, SendBody, Timeout};
 
 /// Statuses with which a server, or the gateway before it, says that it takes no requests now.
 const UNAVAILABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
@@ -19,7 +19,8 @@ const UNAVAILABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
 pub(super) struct Webhook {
-    pub agent: Agent,
+    pub sender: Arc<Sender>,
+    proxy: ProxyChoice,
     url: WebhookUrl,
     secret: Option<Secret>,
     /// End of the pause that the shop asked for.
@@ -28,12 +29,17 @@ pub(super) struct Webhook {
 
 impl Webhook {
     /// Creates a webhook that has `time_limit` to answer, and a quarter of that to connect.
-    pub fn new(url: WebhookUrl, secret: Option<Secret>, proxy: Option<Proxy>, time_limit: Duration) -> Self {
-        // Do not follow redirects, which may drop the body.
-        let config = Agent::config_builder().max_redirects(0).http_status_as_error(false);
-        let config = config.timeout_global(Some(time_limit)).timeout_connect(Some(time_limit / 4));
-        let agent = config.proxy(proxy).tls_config(tls_for(&url.uri.to_string())).build().into();
-        Self { agent, url, secret, paused_until: Mutex::new(None) }
+    pub fn new(url: WebhookUrl, secret: Option<Secret>, proxy: ProxyChoice, time_limit: Duration) -> Self {
+        let (uri, usable) = (url.uri.to_string(), proxy.as_ref().ok().and_then(Option::as_ref));
+        let sender = Sender::new(&uri, usable, |proxy| {
+            // The proxy may speak TLS although the shop does not.
+            let tls = tls_for(if proxy.is_some() { "https" } else { &uri });
+            // Do not follow redirects, which may drop the body.
+            let config = Agent::config_builder().max_redirects(0).http_status_as_error(false);
+            let config = config.timeout_global(Some(time_limit)).timeout_connect(Some(time_limit / 4));
+            config.proxy(proxy).tls_config(tls).build().into()
+        });
+        Self { sender: Arc::new(sender), proxy, url, secret, paused_until: Mutex::new(None) }
     }
 
     pub async fn deliver(&self, id: &str, payment: &Value) -> Result<(), Declined> {
@@ -45,23 +51,23 @@ impl Webhook {
         }
         let body = payment.to_string();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let mut request = self
-            .agent
-            .post(&self.url.uri)
-            .header("content-type", "application/json")
-            .header("content-length", body.len())
-            .header("webhook-id", id)
-            .header("webhook-timestamp", now);
-        if let Some(secret) = &self.secret {
-            request = request.header("webhook-signature", signature(secret, id, now, &body));
-        }
-        if let Some(authorization) = &self.url.authorization {
-            request = request.header("authorization", authorization);
-        }
+        let mut headers = vec![
+            ("content-type", "application/json".to_owned()),
+            ("content-length", body.len().to_string()),
+            ("webhook-id", id.to_owned()),
+            ("webhook-timestamp", now.to_string()),
+        ];
+        headers.extend(self.secret.iter().map(|secret| ("webhook-signature", signature(secret, id, now, &body))));
+        let authorization = self.url.authorization.clone();
+        let (sender, uri) = (Arc::clone(&self.sender), self.url.uri.clone());
         let sent = tokio::task::spawn_blocking(move || {
             // The body is read only once the connection stands, with its tunnel and its TLS.
             let mut unsent = body.as_bytes();
-            let result = request.send(SendBody::from_reader(&mut unsent));
+            let result = sender.send(|agent| {
+                let request = headers.iter().fold(agent.post(&uri), |post, (name, value)| post.header(*name, value));
+                let request = authorization.iter().fold(request, |post, value| post.header("authorization", value));
+                request.send(SendBody::from_reader(&mut unsent))
+            });
             (result, unsent.len() < body.len())
         });
         match sent.await.map_err(|error| Declined::Refused(error.to_string()))? {
@@ -98,12 +104,17 @@ impl Webhook {
         let needs_certificate =
             matches!(tls_error(error), Some(rustls::Error::AlertReceived(AlertDescription::CertificateRequired)));
         let is_invalid_request = matches!(error, ureq::Error::Http(_));
-        if was_sent && !needs_certificate || is_invalid_request {
+        let is_barred = matches!(error, ureq::Error::ConnectProxyFailed(_));
+        if was_sent && !needs_certificate && !is_barred || is_invalid_request {
             return Declined::Refused(format!("{shown}: {cause}"));
         }
-        let proxy = self.agent.config().proxy();
-        let route = proxy.map(|proxy| format!(" through the proxy {}:{}", proxy.host(), proxy.port()));
-        Declined::Unavailable(format!("cannot reach {shown}{}: {cause}", route.unwrap_or_default()))
+        Declined::Unavailable(match &self.proxy {
+            Ok(None) => format!("cannot reach {shown}: {cause}"),
+            Ok(Some(proxy)) => {
+                format!("cannot reach {shown} through the proxy {}:{}: {cause}", proxy.host(), proxy.port())
+            }
+            Err(unused) => format!("cannot reach {shown}: {cause}; {unused}"),
+        })
     }
 }
 
