@@ -192,7 +192,7 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::Voucher(command) => command.run(&node, &wallet, output).await,
         Command::Status(args) => return args.run(&node, &wallet, output).await,
         Command::Unfinished => unfinished::list(&node, &wallet, output).await,
-        Command::Cancel(args) => args.run(&node, &wallet, output).await,
+        Command::Cancel(args) => Box::pin(args.run(&node, &wallet, output)).await,
         Command::Sign(args) => args.run(&node, &wallet, output),
         Command::Submit(args) => args.run(&node, &wallet, output).await,
         Command::Pay(args) => args.run(&node, &wallet, output).await,

@@ -122,9 +122,11 @@ fn unknown(name: &str) -> Error {
 impl CancelArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
+        let wallet =
+            if self.forget { source.open_locked(node, output).await? } else { source.open(node, output).await? };
         let result = match self.forget {
-            true => self.forget(&source.open_locked(node, output).await?, output).await,
-            false => Box::pin(self.cancel(&source.open(node, output).await?, file, output)).await,
+            true => self.forget(&wallet, output).await,
+            false => Box::pin(self.cancel(&wallet, file, output)).await,
         };
         // Its hint is about paying.
         result

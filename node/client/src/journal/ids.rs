@@ -4,11 +4,15 @@ use super::{Journal, Open, PaidId, id_name};
 use crate::Error;
 use crate::error::PAID_CONTENT;
 use crate::rpc::from_hex;
+use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
 use timecoin_protocol::transaction::Transaction;
+
+/// Number of reads that are queued together. A wait for the storage thread takes longer than a read.
+const READS_AT_ONCE: usize = 256;
 
 fn forgotten_name(id: &str) -> String {
     format!("{}.forgotten", id_name(id))
@@ -29,11 +33,17 @@ impl Journal {
             ids.extend(record.live().iter().map(|attempt| (attempt.txid(), id.clone())));
         }
         for (directory, _) in &open.directories {
-            let names = self.host().list(directory.join("done")).await?;
-            for path in names.iter().filter(|name| is_paid_id(name)).map(|name| directory.join("done").join(name)) {
-                let Some(text) = self.host().read(path.clone()).await? else { continue };
-                let paid: PaidId = crate::json::parse(&text).ok_or_else(|| Error::malformed(&path, PAID_CONTENT))?;
-                ids.insert(Proven::from(paid.proof).txid, paid.id);
+            let done = directory.join("done");
+            let mut names = self.host().list(done.clone()).await?;
+            names.retain(|name| is_paid_id(name));
+            for names in names.chunks(READS_AT_ONCE) {
+                let texts = try_join_all(names.iter().map(|name| self.host().read(done.join(name)))).await?;
+                for (name, text) in names.iter().zip(texts) {
+                    let Some(text) = text else { continue };
+                    let damaged = || Error::malformed(&done.join(name), PAID_CONTENT);
+                    let paid: PaidId = crate::json::parse(&text).ok_or_else(damaged)?;
+                    ids.insert(Proven::from(paid.proof).txid, paid.id);
+                }
             }
         }
         Ok(ids)

@@ -2,7 +2,7 @@
 //!
 //! Ids belong to a wallet's keys, but their user goes on with them after a leak has forced new keys. A journal that lies
 //! in this wallet's state directory shows such a replacement. Its ids are refused until this wallet inherits them, by a
-//! copy of the files in `done/`, which every release then reads as its own.
+//! copy of the files in `done/`, which it then reads as its own.
 
 use super::ids::is_paid_id;
 use super::{Journal, MOVED};
