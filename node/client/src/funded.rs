@@ -1,9 +1,9 @@
 //! Spares a wallet with thousands of addresses the question about each of them.
 //!
-//! A public endpoint charges for every address in a call, so that one pass over 10,000 takes half a minute. But the
-//! money of an address changes only with a transaction, and a node can name the addresses of all recent transactions
-//! in a few bytes each, much like the block filters of BIP 158. So the wallet caches which of its addresses were
-//! funded at some block, and asks only about those that have been active since.
+//! A public endpoint charges for every address in a call, so that one pass over 10,000 takes four seconds of a client's
+//! rate, and an upload of 0.5 MB. But the money of an address changes only with a transaction, and a node can name the
+//! addresses of all recent transactions in a few bytes each, much like the block filters of BIP 158. So the wallet
+//! caches which of its addresses were funded at some block, and asks only about those that have been active since.
 //!
 //! The cache only saves time. Without it, or if the node cannot name all activity since, every address is asked about.
 //! It holds a node's word like any balance, so a thorough search bypasses it, and so does a payment that is about to
@@ -99,6 +99,7 @@ impl Chain {
         }
         let mut survey = self.survey_once(&flagged(owners, &asked)).await?;
         if let Some(Active { tip, view, .. }) = active {
+            survey.known_from = None;
             survey.view = survey.view.merge(view);
             survey.height = survey.height.min(Some(tip.height));
         }

@@ -55,6 +55,8 @@ pub mod watch;
 #[cfg(not(target_family = "wasm"))]
 pub mod cli;
 #[cfg(not(target_family = "wasm"))]
+mod payroll;
+#[cfg(not(target_family = "wasm"))]
 mod platform;
 #[cfg(not(target_family = "wasm"))]
 mod system;

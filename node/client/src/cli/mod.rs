@@ -6,25 +6,32 @@ mod bonds;
 pub mod completions;
 mod definition;
 mod draft_file;
+mod give_up;
 mod history;
 mod keystore;
 mod method;
 mod node_args;
 mod offline;
 pub mod output;
+mod parts;
 mod paying;
 mod period;
 pub mod program;
 mod receipt;
 mod request;
+mod row_files;
 mod search;
 mod send;
+mod send_many;
 mod source;
 mod state;
+mod stop_list;
+mod succession;
 mod terminal;
 // Public only for `timed`.
 #[doc(hidden)]
 pub mod threads;
+mod tries;
 mod unfinished;
 mod voucher;
 mod wallet_file;
@@ -88,8 +95,8 @@ enum Command {
     Balance(balance::BalanceArgs),
     /// Pay, and wait until the payment is final.
     Send(send::SendArgs),
-    /// Pay the payees of a CSV file in one payment.
-    SendMany(send::SendManyArgs),
+    /// Pay the payees of a CSV file.
+    SendMany(send_many::SendManyArgs),
     /// Pay a received payment back to an address that paid it, once.
     Refund(send::RefundArgs),
     /// Pay a payment request once, and wait until the payment is final.
@@ -99,7 +106,7 @@ enum Command {
     Voucher(voucher::VoucherCommand),
     /// List the payments whose outcome is unknown, or whose result was never printed.
     Unfinished,
-    /// Stop a payment that is not final.
+    /// Stop a payment that is not final, or give an id up.
     Cancel(unfinished::CancelArgs),
     /// Show and sign a file of --unsigned, without a node.
     Sign(offline::SignArgs),
@@ -189,7 +196,7 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::Voucher(command) => command.run(&node, &wallet, output).await,
         Command::Status(args) => return args.run(&node, &wallet, output).await,
         Command::Unfinished => unfinished::list(&node, &wallet, output).await,
-        Command::Cancel(args) => args.run(&node, &wallet, output).await,
+        Command::Cancel(args) => Box::pin(args.run(&node, &wallet, output)).await,
         Command::Sign(args) => args.run(&node, &wallet, output),
         Command::Submit(args) => args.run(&node, &wallet, output).await,
         Command::Pay(args) => args.run(&node, &wallet, output).await,

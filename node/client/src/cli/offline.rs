@@ -4,6 +4,7 @@ use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
 use super::draft_file::{DraftFile, is_bonded, read_draft, txids};
 use super::node_args::NodeArgs;
 use super::output::{Output, table};
+use super::parts;
 use super::paying::{Printer, amount};
 use super::source::WalletSource;
 use super::terminal::{confirm, unconfirmed};
@@ -13,6 +14,7 @@ use crate::exit::Exit;
 use crate::history::{date, memo_text, payers};
 use crate::host::Host;
 use crate::journal::Author;
+use crate::payroll::{ListFiles, Progress};
 use crate::send::is_cancellation;
 use crate::system::System;
 use crate::text::printable;
@@ -94,6 +96,9 @@ impl SignArgs {
             let limit = fee_limit(transaction.encoded_len(), transaction.body.new_outputs());
             check_fee(&transaction.body, self.max_fee.unwrap_or(limit))?;
         }
+        if draft.transactions().len() > 1 && !own.is_empty() {
+            output.detail(&sums(&draft, &own));
+        }
         if !self.yes && !confirm("Sign?") {
             return Err(unconfirmed());
         }
@@ -161,6 +166,15 @@ fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, S
     (value, text)
 }
 
+/// Sums up the transactions of a draft, which may be too many to read.
+fn sums(draft: &Draft, own: &[Owner]) -> String {
+    let bodies = || draft.transactions().iter().map(|transaction| &transaction.body);
+    let foreign = bodies().flat_map(|body| &body.outputs).filter(|payee| !own.contains(payee.lock.owner()));
+    let total = Amount::checked_sum(foreign.map(|payee| payee.amount)).unwrap_or(Amount(u64::MAX));
+    let fee = Amount::checked_sum(bodies().filter_map(TransactionBody::fee)).unwrap_or(Amount(u64::MAX));
+    format!("{} transactions: {} TIME to others, fee {} TIME", bodies().count(), format_time(total), format_time(fee))
+}
+
 /// Warns of a payment that `wallet` has not drafted, since only its record says whether to look for an equal one.
 async fn warn_unless_recorded(draft: &Draft, wallet: Option<&Wallet>, output: Output) -> Result<(), Error> {
     // Cancellations and withdrawals have no record, and cannot be made twice.
@@ -218,6 +232,13 @@ impl SubmitArgs {
             tell_of_withdrawals(&chain, &payments, output).await;
         } else {
             let wallet = source.open_locked(node, output).await?;
+            if let Some(first) = draft.transactions().first()
+                && draft.missing().is_empty()
+                && let Some(files) = ListFiles::of_draft(&wallet, first.txid()).await?
+            {
+                let list = Progress::of_saved(files).await?;
+                return Box::pin(parts::submit(list, &draft, self.again, wait, output)).await.map(|()| Exit::Ok);
+            }
             self.check(&draft, wallet.chain(), output).await?;
             warn_unless_recorded(&draft, Some(&wallet), output).await?;
             warn_of_burning(wallet.chain(), draft.transactions(), output).await;

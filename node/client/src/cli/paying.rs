@@ -4,11 +4,13 @@ use super::draft_file::DraftFile;
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
+use super::succession::refuse_id_of_other;
 use super::terminal::agrees;
+use super::tries::{ANY_ORDER, Tries};
 use crate::payer::PayFailure;
 use crate::send::is_cancellation;
 use crate::text::clean_text;
-use crate::wallet::{AmountError, BuildError, SelectionError, format_time, parse_amount};
+use crate::wallet::{AmountError, BuildError, Draft, SelectionError, format_time, parse_amount};
 use crate::{Balance, Earlier, Error, Observer, Order, Paid, Wallet};
 use clap::Args;
 use serde_json::json;
@@ -39,13 +41,14 @@ pub struct FeeArgs {
     /// equal payment. Within a state directory, an --id still pays only once.
     #[arg(long)]
     pub again: bool,
-    /// Pay nothing, and record this equal payment by a copy of the wallet as that of the --id.
+    /// Pay nothing, and record this equal payment by a copy of the wallet as that of the --id. For a list
+    /// of several transactions, the later ones are recorded too.
     #[arg(long, value_name = "TXID", requires = "id", conflicts_with_all = ["again", "unsigned"])]
-    paid_by: Option<Txid>,
+    pub paid_by: Option<Txid>,
     /// Give up this unfinished payment and use other coins. If a node kept it, you may pay twice;
     /// `time-cli cancel` is safe.
     #[arg(long, value_name = "TXID")]
-    forget: Option<Txid>,
+    pub forget: Option<Txid>,
     /// Write the payment into a file for `time-cli sign` and `time-cli submit`, instead of sending it.
     #[arg(long, value_name = "FILE")]
     pub unsigned: Option<PathBuf>,
@@ -107,35 +110,51 @@ impl FeeArgs {
         let order = self.apply(order);
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
         if let Some(txid) = self.forget {
+            wallet.journal.keep_attempts(txid).await?;
             wallet.forget(txid).await?;
+        }
+        let tries = self.id.as_deref().map(|id| Tries::of(&wallet.journal.state, wallet.home(), id));
+        if let (Some(id), Some(tries)) = (&self.id, &tries) {
+            let key = order.key();
+            // The amount of a remainder is not fixed.
+            tries.note(if order.rest { ANY_ORDER } else { &key });
+            refuse_id_of_other(wallet, id, |other| other == key, printer.output).await?;
         }
         if let Some(txid) = self.paid_by {
             wallet.adopt(&order, txid).await?;
         }
         if let Some(file) = file {
-            let draft = wallet.draft(&order, printer).await.map_err(|error| match error {
-                // Its hint names --again, which does not apply to an id.
-                Error::AlreadyPaid(txid) if self.id.is_some() => {
-                    Error::Limit(format!("this was already paid by {txid}; there is nothing to sign"))
-                }
-                Error::Build(BuildError::Coins(SelectionError::TooManyPieces { .. })) => Error::Limit(format!(
-                    "the money is in too many coins for one file; merge some with `send {} all --unsigned FILE`, sign \
-                     and submit that, and repeat this command",
-                    wallet.chain().address(&wallet.home())
-                )),
-                other => other,
-            })?;
+            let draft = drafted(wallet, &order, printer).await?;
             return file.export(wallet, &draft, printer.output).await.map(|()| None);
         }
         printer.id.clone_from(&self.id);
         let paid = wallet.pay_keeping_cause(&order, printer).await.map_err(|failure| shown(failure, printer.output))?;
         wallet.journal.flush().await;
+        if let (Some(tries), Some(_)) = (tries, paid.proven) {
+            tries.end();
+        }
         Ok(Some(paid))
     }
 }
 
+/// Returns the draft of an order, or an error whose advice fits `--unsigned`.
+pub async fn drafted(wallet: &Wallet, order: &Order, observer: &mut impl Observer) -> Result<Draft, Error> {
+    wallet.draft(order, observer).await.map_err(|error| match error {
+        // Its hint names --again, which does not apply to an id.
+        Error::AlreadyPaid(txid) if order.id.is_some() => {
+            Error::Limit(format!("this was already paid by {txid}; there is nothing to sign"))
+        }
+        Error::Build(BuildError::Coins(SelectionError::TooManyPieces { .. })) => Error::Limit(format!(
+            "the money is in too many coins for one file; merge some with `send {} all --unsigned FILE`, sign and submit \
+             that, and repeat this command",
+            wallet.chain().address(&wallet.home())
+        )),
+        other => other,
+    })
+}
+
 /// Returns the error with which a payment's command ends. Scripts act on the exit code of the cause, and people on its hint.
-fn shown(PayFailure { error, cause }: PayFailure, output: Output) -> Error {
+pub fn shown(PayFailure { error, cause }: PayFailure, output: Output) -> Error {
     let Some(cause) = cause else { return error };
     if cause.exit() != error.exit() {
         output.warn(&error.to_string());

@@ -1,21 +1,18 @@
-//! `time-cli send`, `send-many` and `refund`.
+//! `time-cli send` and `refund`.
 
 use super::draft_file::read_draft;
 use super::node_args::NodeArgs;
-use super::output::{Output, table};
+use super::output::Output;
 use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::source::WalletSource;
-use super::terminal::{agrees, confirm, unconfirmed};
+use super::terminal::{agrees, unconfirmed};
 use crate::exit::Exit;
 use crate::history::income;
-use crate::text::{clean_text, decode, read_bytes};
-use crate::wallet::{AmountError, BuildError, PayeeList, SelectionError, format_time, read_address, read_payees};
+use crate::text::clean_text;
+use crate::wallet::{BuildError, SelectionError, format_time, read_address};
 use crate::{Error, Order, Wallet};
 use clap::Args;
-use serde_json::json;
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::path::PathBuf;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
@@ -78,75 +75,6 @@ impl SendArgs {
         let texts: Vec<String> =
             left.map(|(units, kind)| format!("{} TIME {kind}", format_time(Amount(units)))).collect();
         Ok((!texts.is_empty()).then(|| texts.join(", ")))
-    }
-}
-
-/// Arguments of `send-many`.
-#[derive(Clone, Debug, Args)]
-pub struct SendManyArgs {
-    /// CSV file with an address and an amount in TIME in each row; at most 255 payees.
-    file: PathBuf,
-    /// A short public note for all payees, at most 80 bytes (256 from rule set 2 on).
-    #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
-    memo: String,
-    /// The column whose amounts are in TIME: its title, or its number from 1.
-    #[arg(long, value_name = "COLUMN")]
-    amount_column: Option<String>,
-    /// Pay without asking for confirmation.
-    #[arg(long)]
-    yes: bool,
-    #[command(flatten)]
-    fee: FeeArgs,
-}
-
-impl SendManyArgs {
-    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let bytes = File::open(&self.file).and_then(read_bytes).map_err(Error::io("read", &self.file))?;
-        // Excel saves CSV in a legacy encoding. Addresses and amounts are ASCII in all of them.
-        let text = decode(&bytes).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect::<String>().into());
-        let wallet = self.fee.open(source, node, output).await?;
-        let chain = wallet.chain();
-        let PayeeList { payees, amount_column, ignored_columns, .. } =
-            read_payees(&text, chain.network().kind, self.amount_column.as_deref())
-                .map_err(|error| Error::input(format!("{}, {error}", self.file.display())))?;
-        let total = Amount::checked_sum(payees.iter().map(|(_, amount)| *amount)).ok_or(AmountError::TooLarge)?;
-        let order = self.fee.apply(Order::many(payees.clone()).with_memo(self.memo.as_str()));
-        // A retry needs no money of its own, so a lack of it is reported only when paying.
-        let fee = wallet.estimate_fee(&order).await.ok();
-        let rows = payees.iter().map(|(to, amount)| {
-            let is_repeated = payees.iter().filter(|(other, _)| other == to).count() > 1;
-            vec![
-                chain.address(to),
-                format_time(*amount),
-                if is_repeated { "listed more than once" } else { "" }.to_owned(),
-            ]
-        });
-        let listed: Vec<_> =
-            payees.iter().map(|(to, amount)| json!({"address": chain.address(to), "amount": amount})).collect();
-        let salt = if order.id.is_some() { ", and below 0.0001 more for the id" } else { "" };
-        let cost = fee.map(|fee| format!(", fee {} TIME{salt}", format_time(fee))).unwrap_or_default();
-        let ignored = if ignored_columns.is_empty() {
-            String::new()
-        } else {
-            format!("; ignored: {}", ignored_columns.join(", "))
-        };
-        let summary = format!(
-            "{}\namounts from {amount_column}{ignored}\n{} payee(s), total {} TIME{cost}",
-            table(&["PAYEE", "TIME", ""], rows),
-            payees.len(),
-            format_time(total)
-        );
-        let value = json!({
-            "payees": listed, "total": total, "fee": fee, "amount_column": amount_column, "ignored_columns": ignored_columns,
-        });
-        output.announce(&value, &summary);
-        if let Some(txid) = wallet.last_payment(&order).await? {
-            output.warn(&format!("this list was paid before, by {txid}; unless this is a retry, it is paid once more"));
-        }
-        if !self.yes && !confirm("Pay?") {
-            return Err(unconfirmed());
-        }
-        self.fee.pay(&wallet, order, &mut Printer::new(output)).await.map(|_| Exit::Ok)
     }
 }
 

@@ -6,6 +6,7 @@
 //! the losses that no transaction shows, and `statement` adds the balances. An entry's amount less its fee is the change
 //! of the balance, which includes stake.
 
+mod cells;
 mod csv;
 mod cutoff;
 mod entry;
@@ -15,6 +16,8 @@ mod sightings;
 mod slashing;
 mod statement;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use cells::text_cell;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use csv::Csv;
 pub use csv::to_csv;

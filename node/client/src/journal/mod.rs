@@ -7,15 +7,21 @@
 //! | `open/KEY-RANDOM.record` | a [`Record`]. The paying process claims it, which reserves its coins |
 //! | `done/TXID` | empty for a final transaction, `submitted` for one without a record, `forgotten` for one that was given up, or the txid of the attempt that won |
 //! | `done/id-HASH` | the payment of an id |
+//! | `done/id-HASH.forgotten/TXID` | an attempt of an id that the command line has forgotten |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
 //! | `done/TOPIC.refunds/TXID-UNITS` | empty, for each refund of a payment |
 //! | `copies.json` | the progress of the search for payments by copies of the wallet |
+//! | `lists/` | lists that need several transactions; `payroll` describes them |
 //! | `moved` | empty. If it exists, the wallet's directories of other networks count too |
 //! | `lock` | claimed while records are read, and coins are chosen |
 //!
 //! A payment's entries in `done/` are written before its record leaves `open/`.
 
+#[cfg(not(target_family = "wasm"))]
+mod ids;
 mod record;
+#[cfg(not(target_family = "wasm"))]
+mod succession;
 
 pub(crate) use record::Record;
 pub use record::Stage;
@@ -100,7 +106,7 @@ impl Journal {
         format!("{}-{}", self.genesis, self.home)
     }
 
-    fn directory(&self) -> PathBuf {
+    pub(crate) fn directory(&self) -> PathBuf {
         self.state.join(self.name())
     }
 
@@ -117,7 +123,8 @@ impl Journal {
         self.host().write(self.directory().join(MOVED), String::new()).await
     }
 
-    async fn directories(&self) -> Result<Vec<(PathBuf, bool)>, Error> {
+    /// Returns the directories that count for the wallet, and whether each is of another network.
+    pub(crate) async fn directories(&self) -> Result<Vec<(PathBuf, bool)>, Error> {
         let (name, ending) = (self.name(), format!("-{}", self.home));
         let mut directories = vec![(self.directory(), false)];
         let mut has_moved = self.host().read(self.directory().join(MOVED)).await?.is_some();

@@ -10,9 +10,10 @@ use crate::balance::GAP;
 use crate::funded::FEW_ADDRESSES;
 use crate::history::{Entry, Extent, Listing, Query};
 use crate::journal::{Author, Open, Record};
-use crate::order::{Kind, key_of, keys_paid_by};
+use crate::order::{key_of, keys_paid_by};
 use crate::rpc::Presence;
 use crate::safeguard::{Safeguard, is_removed};
+use crate::search::shown_from;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -35,6 +36,15 @@ struct Progress {
     lacks_below: u64,
     /// The proven payments of copies, sorted, by the keys of the orders that they fit.
     payments: BTreeMap<String, Vec<Txid>>,
+}
+
+/// The payments of copies.
+pub(crate) struct Copies {
+    /// The final ones, by the keys of the orders that they fit.
+    pub(crate) finals: BTreeMap<String, Vec<Txid>>,
+    pub(crate) pending: Vec<TransactionBody>,
+    /// The reason why there may be more.
+    pub(crate) doubt: Option<Error>,
 }
 
 /// The payments of copies that fit an order.
@@ -68,11 +78,9 @@ fn warning(doubt: Error) -> String {
 }
 
 impl Run<'_> {
-    /// Returns whether the order is checked here. The memo finds the payments of other requests.
+    /// Returns whether the order is checked here.
     pub(super) fn minds_copies(&self) -> bool {
-        let order = self.order;
-        let is_due = if order.kind == Kind::Once { order.memo.is_empty() } else { order.id.is_some() };
-        is_due && !is_removed(Safeguard::CopiedPayments)
+        self.order.minds_copies() && !is_removed(Safeguard::CopiedPayments)
     }
 
     /// Notes that a node cannot rule out an earlier payment.
@@ -102,6 +110,25 @@ impl Wallet {
             return Ok(Fits::default());
         }
         Search { wallet: self, addresses: run.owners.len(), key: run.order.key(), open, resumed }.run().await
+    }
+
+    /// Searches as a payment of `id` would, but for all orders. A node may still list the attempts of a `cancelled`
+    /// record, which are no copy's.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn payments_of_copies(&self, id: &str, cancelled: Option<&Record>) -> Result<Copies, Error> {
+        let addresses = self.start(&crate::Order::many([]).with_id(id)).await?.owners.len();
+        let open = self.journal.lock().await?;
+        let search = Search { wallet: self, addresses, key: String::new(), open: &open, resumed: cancelled };
+        let mut progress = search.progress().await;
+        // A payment warns of missing blocks once, and then goes on after them. Here they count each time.
+        if progress.lacks_below > 0 {
+            progress = Progress { payments: progress.payments, ..Progress::default() };
+        }
+        let mut copies = self.at_best_node(|is_strict| search.at_one_node(progress.clone(), is_strict)).await?;
+        for txids in copies.finals.values_mut() {
+            *txids = search.not_adopted(txids).await?;
+        }
+        Ok(copies)
     }
 
     /// Fails if a copy has paid the order of a draft while its file was away.
@@ -148,13 +175,34 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    async fn run(&self) -> Result<Fits, Error> {
+    async fn progress(&self) -> Progress {
         let text = self.wallet.chain.host().read(self.wallet.journal.copies_file()).await.ok().flatten();
-        let progress: Progress = text.and_then(|text| crate::json::parse(&text)).unwrap_or_default();
-        self.wallet.at_best_node(|is_strict| self.at_one_node(progress.clone(), is_strict)).await
+        text.and_then(|text| crate::json::parse(&text)).unwrap_or_default()
     }
 
-    async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Fits, Error> {
+    async fn run(&self) -> Result<Fits, Error> {
+        let progress = self.progress().await;
+        let Copies { finals, pending, doubt } =
+            self.wallet.at_best_node(|is_strict| self.at_one_node(progress.clone(), is_strict)).await?;
+        Ok(Fits {
+            finals: self.not_adopted(finals.get(&self.key).map_or(&[], Vec::as_slice)).await?,
+            pending: pending.iter().find(|body| keys_paid_by(body).contains(&self.key)).map(TransactionBody::txid),
+            doubt,
+        })
+    }
+
+    /// Leaves out the payments that an id has adopted since they were found.
+    async fn not_adopted(&self, txids: &[Txid]) -> Result<Vec<Txid>, Error> {
+        let mut others = Vec::new();
+        for txid in txids {
+            if !matches!(self.open.author(*txid).await?, Author::Journal) {
+                others.push(*txid);
+            }
+        }
+        Ok(others)
+    }
+
+    async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Copies, Error> {
         let chain = &self.wallet.chain;
         // A copy may have paid from a later address.
         let owners = self.wallet.keys.owners(self.addresses + GAP);
@@ -183,10 +231,15 @@ impl Search<'_> {
         }
         let is_worth_saving =
             gap.is_some() || added.is_some() || listing.entries.len() >= SAVE_AFTER || self.has_many_addresses();
-        let doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
+        let mut doubt = match gap.or(chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
         };
+        // The search for addresses may have reached another node than this one.
+        let is_unsearched = shown_from(listing.view.info.first_block.0) < self.wallet.searched_from().await?;
+        if is_unsearched && !is_removed(Safeguard::SearchAgain) {
+            doubt.get_or_insert_with(|| Error::input("not all its addresses were searched"));
+        }
         let (finals, pending) = self.unknown_spends(&listing.entries).await?;
         for proof in chain.prove_all(&finals, Presence::Expected).await? {
             let (body, proven) = proof?;
@@ -206,16 +259,9 @@ impl Search<'_> {
             progress.addresses = owners.len();
             chain.host().write(self.wallet.journal.copies_file(), json!(progress).to_string()).await?;
         }
-        let mut bodies = chain.bodies(&pending, Presence::Expected).await?.into_iter().flatten();
-        let fit = bodies.find(|body| self.wallet.is_own(body) && keys_paid_by(body).contains(&self.key));
-        let mut finals = Vec::new();
-        for txid in progress.payments.get(&self.key).cloned().unwrap_or_default() {
-            // An id may have adopted it since.
-            if !matches!(self.open.author(txid).await?, Author::Journal) {
-                finals.push(txid);
-            }
-        }
-        Ok(Fits { finals, pending: fit.map(|body| body.txid()), doubt })
+        let bodies = chain.bodies(&pending, Presence::Expected).await?.into_iter().flatten();
+        let pending = bodies.filter(|body| self.wallet.is_own(body)).collect();
+        Ok(Copies { finals: progress.payments, pending, doubt })
     }
 
     /// Returns whether the search reads the activity of all addresses on the chain, which grows with each block.

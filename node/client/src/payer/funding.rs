@@ -45,7 +45,7 @@ pub(super) struct Offer {
 
 impl Offer {
     /// Returns the coins that a run may spend.
-    fn free(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> Vec<Coin> {
+    pub(super) fn free(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> Vec<Coin> {
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
         self.coins.iter().filter(is_free).copied().collect()
     }
@@ -268,7 +268,7 @@ impl Wallet {
 
     /// Returns the transaction's body. Change is its last output and returns to an address that
     /// pays, so it never looks like income.
-    fn body(
+    pub(super) fn body(
         &self,
         order: &Order,
         mut outputs: Vec<Output>,
@@ -362,7 +362,7 @@ fn add_salt(run: &Run<'_>, body: &mut TransactionBody, fee_max: Amount, limits: 
 }
 
 /// Returns the target of coin selection, unless the order breaks a limit in force.
-fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
+pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
     let limits = offer.limits;
     let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
     let target = Target { outputs, memo: &order.memo, more_signers: order.cosigner().iter().len(), fee_rate, limits };

@@ -10,6 +10,7 @@
 //! | `step` | the state of one call, and its next steps |
 //! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
 //! | `funding` | coins and the transaction |
+//! | `parts` | prices and drafts of a long list |
 //! | `stake` | bonds that would lose money |
 //! | `prepare` | the next step, under the journal's lock |
 //! | `live` | the result of a call that fails while an attempt lives |
@@ -23,6 +24,8 @@ mod earlier;
 mod funding;
 mod keys;
 mod live;
+#[cfg(not(target_family = "wasm"))]
+mod parts;
 mod prepare;
 mod queue;
 mod run;
@@ -32,9 +35,11 @@ mod unfinished;
 mod vouchers;
 mod wallet;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use copies::Copies;
 pub use keys::Signer;
 pub(crate) use live::PayFailure;
-#[cfg(test)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) use step::SALTS;
 pub use step::{Earlier, Observer};
 pub use unfinished::Unfinished;

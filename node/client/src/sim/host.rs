@@ -23,6 +23,8 @@ pub struct Process {
     first_node: usize,
     /// The salts of a fee that its random numbers have given, or would have.
     pub salts: Arc<Mutex<BTreeSet<u64>>>,
+    /// Its requests for the money of several addresses.
+    pub surveys: Arc<Mutex<Vec<String>>>,
 }
 
 impl fmt::Debug for Process {
@@ -38,7 +40,8 @@ impl Process {
         let steps = if state.is_calm || state.one_in(2) { i64::MAX } else { state.below(steps) as i64 };
         let count = state.nodes.len() as u64;
         let first_node = if state.is_calm { 0 } else { state.below(count) as usize };
-        Self { world: world.clone(), steps: Arc::new(AtomicI64::new(steps)), first_node, salts: Arc::default() }
+        let steps = Arc::new(AtomicI64::new(steps));
+        Self { world: world.clone(), steps, first_node, salts: Arc::default(), surveys: Arc::default() }
     }
 
     pub fn killed_after(self, steps: u64) -> Self {
@@ -115,6 +118,9 @@ impl Host for Process {
                 std::future::pending::<()>().await;
             }
             let node = (self.first_node + node) % self.world.state().nodes.len();
+            if request.contains("sumbalances") {
+                self.surveys.lock().unwrap().push(request.clone());
+            }
             let timer = self.sleep(timeout);
             let reply = match self.exchange(node, &request).await {
                 Some(reply) => reply,

@@ -36,10 +36,15 @@ pub(crate) fn read_from(source: impl Read) -> io::Result<String> {
 
 /// Reads at most [`TEXT_BYTES_MAX`] bytes.
 pub(crate) fn read_bytes(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+    read_bytes_within(source, TEXT_BYTES_MAX)
+}
+
+/// Reads at most `bytes_max` bytes.
+pub(crate) fn read_bytes_within(source: impl Read, bytes_max: usize) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(BUFFER_BYTES));
-    match source.take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes) {
-        Ok(count) if count > TEXT_BYTES_MAX => {
-            let text = format!("it is larger than {} MiB; is it the right file?", TEXT_BYTES_MAX >> 20);
+    match source.take(bytes_max as u64 + 1).read_to_end(&mut bytes) {
+        Ok(count) if count > bytes_max => {
+            let text = format!("it is larger than {} MiB; is it the right file?", bytes_max >> 20);
             Err(io::Error::new(ErrorKind::FileTooLarge, text))
         }
         Ok(_) => Ok(bytes),

@@ -50,6 +50,8 @@ pub use keyfile::{create_key, read_key};
 #[cfg(not(target_family = "wasm"))]
 pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 #[cfg(not(target_family = "wasm"))]
+pub(crate) use payees::{Columns, read_list};
+#[cfg(not(target_family = "wasm"))]
 pub(crate) use private_file::link_target;
 #[cfg(not(target_family = "wasm"))]
 pub use private_file::{

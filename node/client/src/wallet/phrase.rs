@@ -28,6 +28,11 @@ const CHAIN: u32 = 0;
 #[cfg(not(target_family = "wasm"))]
 const ENTROPY_BYTES: usize = 32;
 
+/// Number of iterations of PBKDF2 that BIP 39 prescribes.
+const SEED_ROUNDS: u32 = 2_048;
+/// Length of 24 of the longest English words, each with a space.
+const PHRASE_BYTES_MAX: usize = 24 * 9;
+
 /// An error from parsing a recovery phrase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PhraseError {
@@ -127,10 +132,24 @@ impl Phrase {
         Zeroizing::new(self.words.to_entropy())
     }
 
+    /// Returns the seed of BIP 39, without a passphrase. `bip39` would derive it with a second copy of SHA-512, which
+    /// every browser would have to load.
+    fn derive_seed(&self) -> Zeroizing<[u8; 64]> {
+        // A buffer that grew would leave copies of the words in memory.
+        let mut text = Zeroizing::new(String::with_capacity(PHRASE_BYTES_MAX));
+        for word in self.words.words() {
+            text.push_str(word);
+            text.push(' ');
+        }
+        let mut seed = Zeroizing::new([0; 64]);
+        pbkdf2::pbkdf2_hmac::<Sha512>(text.trim_end().as_bytes(), b"mnemonic", SEED_ROUNDS, seed.as_mut_slice());
+        seed
+    }
+
     /// Returns the keys of an account with these indices, in order.
     #[must_use]
     pub fn keys(&self, network: NetworkKind, account: u32, indices: std::ops::Range<u32>) -> Vec<SecretKey> {
-        let seed = self.seed.get_or_init(|| Zeroizing::new(self.words.to_seed_normalized("")));
+        let seed = self.seed.get_or_init(|| self.derive_seed());
         let master = ExtendedKey::new(b"ed25519 seed", &[seed.as_slice()]);
         // All addresses have this parent, so each costs one HMAC instead of six.
         let parent = [PURPOSE, coin_type(network), account, CHAIN].iter().fold(master, |key, index| key.child(*index));
@@ -186,6 +205,17 @@ mod tests {
         assert_eq!(Phrase::parse(&phrase.words()).unwrap().words(), phrase.words());
         assert_eq!(Phrase::from_entropy(&phrase.entropy()).unwrap().words(), phrase.words());
         assert_eq!(phrase.words().split(' ').count(), 24);
+    }
+
+    #[test]
+    fn the_seed_is_that_of_bip_39() {
+        for (first, length) in
+            (0..=255).step_by(51).flat_map(|first| [16, 20, 24, 28, 32].map(|length| (first, length)))
+        {
+            let entropy: Vec<u8> = (0..length).map(|at: u8| at.wrapping_mul(37).wrapping_add(first)).collect();
+            let phrase = Phrase::from_entropy(&entropy).unwrap();
+            assert_eq!(*phrase.derive_seed(), phrase.words.to_seed_normalized(""));
+        }
     }
 
     #[test]

@@ -31,22 +31,9 @@ enum Evidence {
 }
 
 impl AmountColumn {
-    /// Returns the column that the user named by its title, or by its number from 1.
+    /// Returns the column that the user named.
     pub fn named(table: &Table, name: &str) -> Result<Self, PayeesError> {
-        let name = clean_text(name);
-        let is_meant = |column: &usize| match name.parse::<usize>() {
-            Ok(number) => number == column + 1,
-            Err(_) => !name.is_empty() && comparable(table.title(*column)) == comparable(name),
-        };
-        let found: Vec<usize> = (0..table.width()).filter(is_meant).collect();
-        let defect = match found[..] {
-            [index] if table.cells(index).all(is_address) => format!("{} holds the addresses", table.describe(index)),
-            [index] => return Ok(Self { index, evidence: Evidence::Named }),
-            [] => format!("there is no column {}", quoted(name)),
-            _ => format!("several columns have the title {}", quoted(name)),
-        };
-        let choices = list(table, table.data_columns(), ", ");
-        Err(table.error(format!("{defect}; give --amount-column the number or title of one of: {choices}")))
+        Ok(Self { index: named_column(table, name, "--amount-column")?, evidence: Evidence::Named })
     }
 
     /// Returns the only column that can hold the amounts, if nothing points to another currency.
@@ -121,8 +108,8 @@ impl AmountColumn {
 
     /// Returns whether the user named the column, and the numbers after it form a regular column.
     fn has_own_neighbor(&self, table: &Table) -> bool {
-        let widths = || table.payments.iter().chain(&table.header).map(|row| row.width);
-        let is_regular = widths().min() == widths().max();
+        let title_width = table.header.as_ref().map_or(table.width_max, |header| header.width);
+        let is_regular = table.width_min == table.width_max && title_width == table.width_max;
         self.evidence == Evidence::Named && is_regular && !titles::is_free_text(table.title(self.index + 1))
     }
 
@@ -131,12 +118,30 @@ impl AmountColumn {
             _ if self.evidence == Evidence::OnlyNumbers => false,
             Some(header) if self.index < header.cells.len() => row.cells.len() > header.cells.len(),
             _ => {
-                let is_wider = table.payments.iter().any(|other| other.width < row.width);
+                let is_wider = table.width_min < row.width;
                 let has_later_number = row.cells.iter().skip(self.index + 1).any(|cell| is_number(cell));
                 table.may_split_cells() && is_wider && has_later_number
             }
         }
     }
+}
+
+/// Returns the column that the user gave to `option` by its title, or by its number from 1.
+pub(super) fn named_column(table: &Table, name: &str, option: &str) -> Result<usize, PayeesError> {
+    let name = clean_text(name);
+    let is_meant = |column: &usize| match name.parse::<usize>() {
+        Ok(number) => number == column + 1,
+        Err(_) => !name.is_empty() && comparable(table.title(*column)) == comparable(name),
+    };
+    let found: Vec<usize> = (0..table.width()).filter(is_meant).collect();
+    let defect = match found[..] {
+        [index] if table.cells(index).all(is_address) => format!("{} holds the addresses", table.describe(index)),
+        [index] => return Ok(index),
+        [] => format!("there is no column {}", quoted(name)),
+        _ => format!("several columns have the title {}", quoted(name)),
+    };
+    let choices = list(table, table.data_columns(), ", ");
+    Err(table.error(format!("{defect}; give {option} the number or title of one of: {choices}")))
 }
 
 /// Returns a title in lower case, with single spaces.
@@ -191,7 +196,7 @@ fn check_cells(table: &Table, column: usize, amounts: usize) -> Result<(), Payee
     let holds_currencies = titles::is_currency(title);
     let holds_names = titles::is_name(title);
     let first = table.cells(column).next().unwrap_or_default();
-    let is_uniform = !is_one_payee(table) && table.cells(column).all(|cell| cell == first);
+    let is_uniform = table.cells(column).all(|cell| cell == first) && !is_one_payee(table);
     for row in &table.payments {
         let cell = row.cell(column);
         let is_name = holds_names && !cell.contains(|c: char| c.is_ascii_digit());
@@ -210,6 +215,7 @@ fn check_cells(table: &Table, column: usize, amounts: usize) -> Result<(), Payee
 
 /// Returns whether all payments go to the same address.
 fn is_one_payee(table: &Table) -> bool {
-    let addresses = || table.payments.iter().map(|row| row.cells.iter().find(|cell| is_address(cell)));
-    addresses().min() == addresses().max()
+    let mut addresses = table.payments.iter().map(|row| row.cells.iter().find(|cell| is_address(cell)));
+    let first = addresses.next();
+    addresses.all(|address| Some(address) == first)
 }

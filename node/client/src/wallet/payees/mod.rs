@@ -2,10 +2,11 @@
 //!
 //! A row that might be a payment is never skipped, and an amount is never guessed. `table` splits
 //! the text into cells, `column` finds the amounts with the help of `titles` and `currency`, and
-//! `number` reads them.
+//! `number` reads them. `memos` takes a column of memos out first.
 
 mod column;
 mod currency;
+mod memos;
 mod number;
 mod table;
 #[cfg(test)]
@@ -44,6 +45,17 @@ pub struct PayeeList {
     pub amount_column: String,
     /// The non-empty columns that hold neither addresses nor the amounts, such as `column 1 ("Id")`.
     pub ignored_columns: Vec<String>,
+    /// The line and the memo of each payee.
+    pub(crate) memos: Vec<(usize, String)>,
+    /// The number, from 1, and the description of an ignored column whose title announces memos.
+    pub(crate) ignored_memos: Option<(usize, String)>,
+}
+
+/// The columns that a user has named.
+#[derive(Clone, Copy)]
+pub(crate) struct Columns<'a> {
+    pub(crate) amount: Option<&'a str>,
+    pub(crate) memo: Option<&'a str>,
 }
 
 /// Returns the payees of a list, as [`read_payees`] does if no column is named.
@@ -66,8 +78,21 @@ pub fn parse_payees(text: &str, network: NetworkKind) -> Result<Vec<(Owner, Amou
 /// A row is wrong or ambiguous. Without `amount_column` also: several columns could hold the
 /// amounts, a title says that its numbers are no amounts, or the list points to another currency.
 pub fn read_payees(text: &str, network: NetworkKind, amount_column: Option<&str>) -> Result<PayeeList, PayeesError> {
-    let table = Table::read(text)?;
-    let amounts = match amount_column {
+    let list = read_list(text, network, Columns { amount: amount_column, memo: None }, PAYEES_MAX)?;
+    // Programs compare lists, which must not differ by what they cannot see.
+    Ok(PayeeList { memos: Vec::new(), ignored_memos: None, ..list })
+}
+
+/// Reads a list as [`read_payees`] does, with up to `payees_max` rows and their memos.
+pub(crate) fn read_list(
+    text: &str,
+    network: NetworkKind,
+    columns: Columns<'_>,
+    payees_max: usize,
+) -> Result<PayeeList, PayeesError> {
+    let mut table = Table::read(text, payees_max)?;
+    let mut memo_cells = columns.memo.map(|name| memos::take(&mut table, name)).transpose()?.unwrap_or_default();
+    let amounts = match columns.amount {
         Some(name) => AmountColumn::named(&table, name)?,
         None => AmountColumn::find(&table)?,
     };
@@ -78,6 +103,7 @@ pub fn read_payees(text: &str, network: NetworkKind, amount_column: Option<&str>
     let amount_of = |row: &Row| read_amount(row.cell(column), &marks).map_err(|reason| row.error(reason));
 
     let mut payees: Vec<(Owner, Amount)> = Vec::new();
+    let mut memos = Vec::new();
     for row in table.rows.iter().filter(|row| row.may_pay(column)) {
         if row.cells.iter().any(|cell| cell.contains('\n') && cell.to_lowercase().contains("time1")) {
             return Err(row.error("a quotation mark is not closed, and hides the rows below"));
@@ -105,8 +131,15 @@ pub fn read_payees(text: &str, network: NetworkKind, amount_column: Option<&str>
             return Err(row.error(BuildError::Dust(amount)));
         }
         payees.push((owner, amount));
+        memos.push((row.line, memo_cells.remove(&row.line).unwrap_or_default()));
     }
-    let ignored = table.data_columns().filter(|other| *other != column);
-    let ignored_columns = ignored.map(|other| table.describe(other)).collect();
-    Ok(PayeeList { payees, amount_column: table.describe(column), ignored_columns })
+    let ignored: Vec<usize> = table.data_columns().filter(|other| *other != column).collect();
+    let announced = ignored.iter().find(|other| memos::is_announced(table.title(**other)));
+    Ok(PayeeList {
+        payees,
+        amount_column: table.describe(column),
+        ignored_columns: ignored.iter().map(|other| table.describe(*other)).collect(),
+        memos,
+        ignored_memos: announced.map(|other| (other + 1, table.describe(*other))),
+    })
 }

@@ -5,8 +5,10 @@ use super::words::quoted;
 use super::{PAYEES_MAX, PayeesError};
 use crate::text::clean_text;
 
-/// Maximum number of non-empty rows, with titles and notes.
-const ROWS_MAX: usize = 2_000;
+/// Number of non-empty rows that a list may have beyond its most payees, for titles and notes.
+const NOTES_MAX: usize = 1_745;
+/// Maximum number of rows times the cells of the widest. Several checks visit each such place.
+const CELLS_MAX: usize = 2_000 * COLUMNS_MAX;
 /// Maximum number of cells in a row. Spreadsheets have no more.
 const COLUMNS_MAX: usize = 16_384;
 /// Length from which a word is taken for a mistyped or foreign address.
@@ -66,23 +68,29 @@ pub(super) struct Table {
     pub payments: Vec<Row>,
     /// The row of column titles.
     pub header: Option<Row>,
+    /// The least and the greatest [width](Row::width) of the payments.
+    pub width_min: usize,
+    pub width_max: usize,
 }
 
 impl Table {
-    pub fn read(text: &str) -> Result<Self, PayeesError> {
+    pub fn read(text: &str, payees_max: usize) -> Result<Self, PayeesError> {
+        let rows_max = payees_max + NOTES_MAX;
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let nothing = || PayeesError {
             line: 1,
             reason: "no row has a TimeCoin address and an amount; save the list as CSV".to_owned(),
         };
-        let mut tables = b"\t;|, ".iter().map(|separator| (*separator, rows(&text, *separator)));
+        let mut tables = b"\t;|, ".iter().map(|separator| (*separator, rows(&text, *separator, rows_max)));
         let (separator, rows) = tables.find(|(_, rows)| rows.iter().any(Row::is_payment)).ok_or_else(nothing)?;
         let payments: Vec<Row> = rows.iter().filter(|row| row.is_payment()).cloned().collect();
-        if let Some(row) = payments.get(PAYEES_MAX).or(rows.get(ROWS_MAX)) {
-            return Err(row.error(format!("one payment has at most {PAYEES_MAX} payees; split the list")));
+        if let Some(row) = payments.get(payees_max).or(rows.get(rows_max)) {
+            let whole = if payees_max == PAYEES_MAX { "payment" } else { "list" };
+            return Err(row.error(format!("one {whole} has at most {payees_max} payees; split the list")));
         }
-        if let Some(row) = rows.iter().find(|row| row.cells.len() > COLUMNS_MAX) {
-            return Err(row.error(format!("the row has more than {COLUMNS_MAX} cells; is it the right file?")));
+        let columns_max = COLUMNS_MAX.min(CELLS_MAX / rows.len());
+        if let Some(row) = rows.iter().find(|row| row.cells.len() > columns_max) {
+            return Err(row.error(format!("the row has more than {columns_max} cells; is it the right file?")));
         }
         let first = payments.first().ok_or_else(nothing)?;
         // The last row that spans the most columns: a note may stand between titles and payments.
@@ -90,7 +98,9 @@ impl Table {
         let span = |row: &Row| row.cells.len().min(first.cells.len());
         let has_several_titles = |row: &Row| row.columns(|cell| !cell.is_empty()).len() > 1;
         let header = above.max_by_key(|row| (span(row), has_several_titles(row))).cloned();
-        Ok(Self { separator, rows, payments, header })
+        let width_min = payments.iter().map(|row| row.width).min().unwrap_or_default();
+        let width_max = payments.iter().map(|row| row.width).max().unwrap_or_default();
+        Ok(Self { separator, rows, payments, header, width_min, width_max })
     }
 
     /// Returns an error at the title row, or else at the first payment.
@@ -133,7 +143,7 @@ impl Table {
     }
 }
 
-fn rows(text: &str, separator: u8) -> Vec<Row> {
+fn rows(text: &str, separator: u8, rows_max: usize) -> Vec<Row> {
     let mut builder = csv::ReaderBuilder::new();
     let reader = builder.has_headers(false).flexible(true).delimiter(separator).from_reader(text.as_bytes());
     let rows = reader.into_records().flatten().map(|record| {
@@ -146,5 +156,5 @@ fn rows(text: &str, separator: u8) -> Vec<Row> {
         while cells.pop_if(|cell| cell.is_empty()).is_some() {}
         Row { line: line + empty, cells, width }
     });
-    rows.filter(|row| !row.cells.is_empty()).take(ROWS_MAX + 1).collect()
+    rows.filter(|row| !row.cells.is_empty()).take(rows_max + 1).collect()
 }

@@ -1,0 +1,250 @@
+//! `time-cli send-many`: reads a list, shows it, and pays it in one transaction or in [parts](super::parts).
+
+use super::node_args::NodeArgs;
+use super::output::{Output, table};
+use super::parts::PartPayer;
+use super::paying::{FeeArgs, Printer, free_text};
+use super::row_files::{TxidsFile, memo_of};
+use super::source::WalletSource;
+use super::terminal::{confirm, unconfirmed};
+use crate::exit::Exit;
+use crate::payroll::{ID_BYTES_MAX, ListFiles, Payroll, Progress, Row};
+use crate::text::{decode, printable, read_bytes_within};
+use crate::wallet::{AmountError, Columns, PAYEES_MAX, PayeeList, format_time, read_list};
+use crate::{Chain, Error, Order, Wallet};
+use clap::Args;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::PathBuf;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+
+/// Maximum number of payees in a list.
+const ROWS_MAX: usize = 100_000;
+/// Largest list, in bytes. It leaves each row 670, for a memo and a spreadsheet's other columns.
+const LIST_BYTES_MAX: usize = 64 << 20;
+
+/// Arguments of `send-many`.
+#[derive(Clone, Debug, Args)]
+pub struct SendManyArgs {
+    /// CSV file with an address and an amount in TIME in each row: at most 255 payees, or 100,000 with --id.
+    file: PathBuf,
+    /// A short public note for all payees, at most 80 bytes (256 from rule set 2 on).
+    #[arg(long, default_value = "", hide_default_value = true, allow_hyphen_values = true, value_parser = free_text)]
+    memo: String,
+    /// The column whose amounts are in TIME: its title, or its number from 1.
+    #[arg(long, value_name = "COLUMN")]
+    amount_column: Option<String>,
+    /// The column with each row's public memo: its title, or its number from 1. Each memo takes a transaction.
+    #[arg(long, value_name = "COLUMN")]
+    memo_column: Option<String>,
+    /// Write each row into a CSV file, with its txid once that is final.
+    #[arg(long, value_name = "FILE")]
+    txids: Option<PathBuf>,
+    /// Pay without asking for confirmation.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    fee: FeeArgs,
+}
+
+/// A list as the user gave it.
+struct Given {
+    rows: Vec<Row>,
+    /// The line of each row.
+    lines: Vec<usize>,
+    total: Amount,
+    amount_column: String,
+    ignored_columns: Vec<String>,
+}
+
+impl SendManyArgs {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let bytes = File::open(&self.file).and_then(|file| read_bytes_within(file, LIST_BYTES_MAX));
+        let bytes = bytes.map_err(Error::io("read", &self.file))?;
+        let wallet = self.fee.open(source, node, output).await?;
+        let given = self.read(&bytes, wallet.chain(), output)?;
+        let payroll = Payroll::new(self.fee.id.as_deref().unwrap_or_default(), given.rows.clone());
+        if payroll.part_count() > 1 {
+            Box::pin(self.pay_in_parts(&wallet, &given, payroll, output)).await?;
+        } else {
+            Box::pin(self.pay_at_once(&wallet, &given, output)).await?;
+        }
+        Ok(Exit::Ok)
+    }
+
+    fn at_line(&self, line: usize, problem: impl std::fmt::Display) -> Error {
+        Error::input(format!("{}, line {line}: {problem}", self.file.display()))
+    }
+
+    fn read(&self, bytes: &[u8], chain: &Chain, output: Output) -> Result<Given, Error> {
+        // Excel saves CSV in a legacy encoding. Addresses and amounts are ASCII in all of them.
+        let unicode = decode(bytes);
+        let is_legacy = unicode.is_err();
+        let text = unicode.unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect::<String>().into());
+        let columns = Columns { amount: self.amount_column.as_deref(), memo: self.memo_column.as_deref() };
+        let PayeeList { payees, amount_column, ignored_columns, memos, ignored_memos } =
+            read_list(&text, chain.network().kind, columns, ROWS_MAX)
+                .map_err(|error| self.at_line(error.line, error.reason))?;
+        if let Some((line, _)) = memos.iter().find(|(_, memo)| is_legacy && !memo.is_ascii()) {
+            return Err(self.at_line(*line, "the encoding of the memo is unknown; save the list as \"CSV UTF-8\""));
+        }
+        if let (Some((number, column)), None) = (ignored_memos, &self.memo_column) {
+            output.warn(&format!(
+                "{column} is not sent, so a payee's request with such a reference stays open; --memo-column {number} \
+                 pays each row with its own public memo"
+            ));
+        }
+        let total = Amount::checked_sum(payees.iter().map(|(_, amount)| *amount)).ok_or(AmountError::TooLarge)?;
+        let (lines, cells): (Vec<usize>, Vec<String>) = memos.into_iter().unzip();
+        let memos = cells.into_iter().map(|cell| if cell.is_empty() { self.memo.clone() } else { memo_of(cell) });
+        let rows = payees.into_iter().zip(memos).map(|((to, amount), memo)| Row { memo, to, amount }).collect();
+        Ok(Given { rows, lines, total, amount_column, ignored_columns })
+    }
+
+    async fn pay_at_once(&self, wallet: &Wallet, given: &Given, output: Output) -> Result<(), Error> {
+        // These rows may be the first part of a longer list, whose payment would pass for theirs.
+        if let Some(id) = &self.fee.id
+            && ListFiles::find(wallet, id).await?.is_some()
+        {
+            return Err(Error::IdInUse(id.clone()));
+        }
+        let file = self.txids.as_deref().map(TxidsFile::new).transpose()?;
+        let memo = given.rows.first().map(|row| row.memo.as_str()).unwrap_or_default();
+        let order = self.fee.apply(Order::many(given.rows.iter().map(|row| (row.to, row.amount))).with_memo(memo));
+        // A retry needs no money of its own, so a lack of it is reported only when paying.
+        let fee = wallet.estimate_fee(&order).await.ok();
+        self.show(given, fee, 1, wallet.chain(), output);
+        if let Some(txid) = wallet.last_payment(&order).await? {
+            output.warn(&format!("this list was paid before, by {txid}; unless this is a retry, it is paid once more"));
+        }
+        self.confirm()?;
+        let result = self.fee.pay(wallet, order.clone(), &mut Printer::new(output)).await;
+        let Some(file) = file else { return result.map(drop) };
+        let txid = match (&result, &order.id) {
+            (Ok(Some(paid)), _) => paid.proven.map(|proven| proven.txid),
+            // `submit` has paid the id, and `--unsigned` finds nothing to draft.
+            (Err(_), Some(id)) => wallet
+                .journal
+                .peek()
+                .await?
+                .payment_of_id(id)
+                .await?
+                .and_then(|done| if done.key == order.key() { Some(done.paid.txid) } else { None }),
+            _ => None,
+        };
+        let rows = given.lines.iter().zip(&given.rows).map(|(line, row)| (*line, row, txid));
+        warn_if_lost(file.write(rows, wallet.chain()), output);
+        result.map(drop)
+    }
+
+    async fn pay_in_parts(
+        &self,
+        wallet: &Wallet,
+        given: &Given,
+        payroll: Payroll,
+        output: Output,
+    ) -> Result<(), Error> {
+        let count = payroll.part_count();
+        if self.fee.id.is_none() {
+            return Err(Error::input(format!(
+                "the list needs {count} transactions, since one has at most {PAYEES_MAX} payees and one memo; name it \
+                 with --id, so that a retry pays only the rest"
+            )));
+        }
+        if payroll.id.len() > ID_BYTES_MAX {
+            return Err(Error::input(format!(
+                "the id of a list of several transactions has at most {ID_BYTES_MAX} bytes"
+            )));
+        }
+        let file = self.txids.as_deref().map(TxidsFile::new).transpose()?;
+        let parts = payroll.parts_of(&given.rows);
+        let mut payer = PartPayer::new(Progress::of(wallet, payroll).await?, &self.fee, output)?;
+        let result = async {
+            let fee = payer.check(|part, error| self.naming_line(given, &parts, part, error)).await?;
+            if let Some(fee) = fee {
+                self.show(given, Some(fee), count, wallet.chain(), output);
+                payer.tell_of_earlier_payments().await?;
+                self.confirm()?;
+            }
+            payer.pay().await
+        }
+        .await;
+        if let Some(file) = file {
+            let txids = parts.iter().map(|part| payer.progress.payments().get(part).map(|payment| payment.txid));
+            let rows = given.lines.iter().zip(&given.rows).zip(txids).map(|((line, row), txid)| (*line, row, txid));
+            warn_if_lost(file.write(rows, wallet.chain()), output);
+        }
+        result
+    }
+
+    /// Adds the line of a part's first row to an error about its memo.
+    fn naming_line(&self, given: &Given, parts: &[usize], part: usize, error: Error) -> Error {
+        let line = parts.iter().zip(&given.lines).find(|(of_row, _)| **of_row == part).map(|(_, line)| *line);
+        match (error, line) {
+            (Error::Limit(problem), Some(line)) if problem.contains("memo") => self.at_line(line, problem),
+            (error, _) => error,
+        }
+    }
+
+    fn confirm(&self) -> Result<(), Error> {
+        if self.yes || confirm("Pay?") { Ok(()) } else { Err(unconfirmed()) }
+    }
+
+    /// Shows the list. Of one that nobody would read on a screen, it shows only the sums.
+    fn show(&self, given: &Given, fee: Option<Amount>, transactions: usize, chain: &Chain, output: Output) {
+        let Given { rows, total, amount_column, ignored_columns, .. } = given;
+        let mut counts: BTreeMap<Owner, usize> = BTreeMap::new();
+        rows.iter().for_each(|row| *counts.entry(row.to).or_default() += 1);
+        let has_memos = self.memo_column.is_some();
+        let cells = |row: &Row| {
+            let mut cells = vec![chain.address(&row.to), format_time(row.amount)];
+            cells.extend(has_memos.then(|| printable(&row.memo)));
+            cells.push(if counts.get(&row.to) > Some(&1) { "listed more than once" } else { "" }.to_owned());
+            cells
+        };
+        let titles: &[&str] = if has_memos { &["PAYEE", "TIME", "MEMO", ""] } else { &["PAYEE", "TIME", ""] };
+        let payees = if rows.len() <= PAYEES_MAX {
+            table(titles, rows.iter().map(cells))
+        } else {
+            format!("{} address(es) listed more than once", counts.values().filter(|count| **count > 1).count())
+        };
+        let (each, parts) = match transactions {
+            1 => ("", String::new()),
+            _ => (" in each", format!(" in {transactions} transactions")),
+        };
+        let salt =
+            if self.fee.id.is_some() { format!(", and below 0.0001 more{each} for the id") } else { String::new() };
+        let cost = fee.map(|fee| format!(", fee {} TIME{salt}", format_time(fee))).unwrap_or_default();
+        let ignored = if ignored_columns.is_empty() {
+            String::new()
+        } else {
+            format!("; ignored: {}", ignored_columns.join(", "))
+        };
+        let summary = format!(
+            "{payees}\namounts from {amount_column}{ignored}\n{} payee(s), total {} TIME{parts}{cost}",
+            rows.len(),
+            format_time(*total)
+        );
+        let listed = rows.iter().map(|row| {
+            let mut payee = json!({"address": chain.address(&row.to), "amount": row.amount});
+            if has_memos {
+                payee["memo"] = json!(row.memo);
+            }
+            payee
+        });
+        let value = json!({
+            "payees": Vec::from_iter(listed), "total": total, "fee": fee, "amount_column": amount_column,
+            "ignored_columns": ignored_columns,
+        });
+        output.announce(&value, &summary);
+    }
+}
+
+/// Reports a file of txids that could not be written. The exit code stays that of the payment, which a script acts on.
+fn warn_if_lost(written: Result<(), Error>, output: Output) {
+    if let Err(error) = written {
+        output.warn(&format!("the txids were not saved: {error}"));
+    }
+}
