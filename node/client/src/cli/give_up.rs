@@ -23,6 +23,8 @@ pub(super) struct HeldId<'a> {
     id: String,
     /// The keys of the orders that were tried under the id.
     keys: Vec<String>,
+    /// Whether a command has tried the id, even without getting as far as its order.
+    is_tried: bool,
     /// The id's record, as it was before its cancellation.
     record: Option<Record>,
 }
@@ -42,11 +44,13 @@ impl<'a> HeldId<'a> {
         if let Some(record) = &record {
             tries.note(&record.facts.key);
         }
-        Ok(Self { wallet, id: id.to_owned(), keys: tries.keys(), record })
+        let keys = tries.keys();
+        Ok(Self { wallet, id: id.to_owned(), is_tried: tries.has_begun() || !keys.is_empty(), keys, record })
     }
 
-    /// Fails if the id may be paid, although its record is cancelled or it has none.
-    pub(super) async fn ensure_unpaid(&self, output: Output) -> Result<(), Error> {
+    /// Fails if the id may be paid, although its record is cancelled or it has none. `is_under_way` says that this
+    /// state directory has paid the parts before it.
+    pub(super) async fn ensure_unpaid(&self, is_under_way: bool, output: Output) -> Result<(), Error> {
         let (wallet, id) = (self.wallet, self.id.as_str());
         let is_open_ended = self.keys.is_empty() || self.keys.iter().any(|key| key == ANY_ORDER);
         let fits = |key: &str| is_open_ended || self.keys.iter().any(|own| own == key);
@@ -67,15 +71,19 @@ impl<'a> HeldId<'a> {
         }
         match doubt {
             // The answer about the signed payment is proven, and a wallet without an archive node needs it too.
-            Some(doubt) if self.record.is_some() => {
+            Some(doubt) if self.record.is_some() || is_under_way => {
                 output.warn(&format!("has a copy of this wallet paid this id? {doubt}"));
             }
             Some(doubt) => {
                 output.warn(&format!("the id {id:?} is not cancelled, since a copy of this wallet may have paid it"));
                 return Err(doubt);
             }
-            None if self.keys.is_empty() => {
-                output.warn(&format!("this state directory knows no try of the id {id:?}; check it, and the keystore"));
+            // After a typing mistake, or with another wallet, a script would book a paid payout as unpaid.
+            None if !self.is_tried => {
+                return Err(Error::input(format!(
+                    "this wallet knows no try of the id {id:?}. Check the id and the keystore; if both are right, nothing \
+                     was paid"
+                )));
             }
             None => {}
         }

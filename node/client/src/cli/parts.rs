@@ -8,6 +8,7 @@ use super::succession::refuse_id_of_other;
 use super::tries::Tries;
 use crate::payer::SALTS;
 use crate::payroll::Progress;
+use crate::search::BIRTH;
 use crate::send::is_cancellation;
 use crate::wallet::{BuildError, Draft, SelectionError, format_time};
 use crate::{Error, Observer, Order, Paid};
@@ -173,6 +174,15 @@ impl<'a> PartPayer<'a> {
     async fn check_copies(&mut self) -> Result<bool, Error> {
         let copied = self.progress.copied().await?;
         if let Some(doubt) = &copied.doubt {
+            // A restored wallet would pay the whole list again. One that was created here knows all its payments.
+            let may_be_restored = self.progress.wallet().searched_from().await? != BIRTH;
+            let is_decided = self.options.again || self.fee.paid_by.is_some() || self.progress.is_saved();
+            if may_be_restored && !is_decided {
+                return Err(Error::Limit(format!(
+                    "has this wallet paid this list before it was restored? {doubt}; nothing was sent\nnext: add an \
+                     archive node to --rpc, or --again if you are sure that no row is paid"
+                )));
+            }
             self.observer.warning(&format!("has a copy or an earlier state of this wallet paid this? {doubt}"));
         }
         if let Some(first) = self.fee.paid_by {

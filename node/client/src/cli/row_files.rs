@@ -3,7 +3,7 @@
 use crate::history::text_cell;
 use crate::payroll::Row;
 use crate::text::read_bytes;
-use crate::wallet::{PrivateFileError, format_time, replace_private};
+use crate::wallet::{format_time, replace_private};
 use crate::{Chain, Error};
 use std::fs::File;
 use std::io::Read;
@@ -11,10 +11,13 @@ use std::path::Path;
 use timecoin_protocol::hash::Txid;
 
 /// Without a byte-order mark, Excel does not read UTF-8.
-const TXIDS_TITLES: &str = "\u{feff}line,address,amount,memo,txid\n";
+const TXIDS_TITLES: &str = "\u{feff}id,line,address,amount,memo,txid\n";
 
 fn cells(row: &Row, chain: &Chain) -> String {
-    format!("{},{},{}", chain.address(&row.to), format_time(row.amount), text_cell(&row.memo, false))
+    let amount = format_time(row.amount);
+    // A list refuses 1.125, whose point may separate thousands.
+    let zero = if amount.split_once('.').is_some_and(|(_, decimals)| decimals.len() == 3) { "0" } else { "" };
+    format!("{},{amount}{zero},{}", chain.address(&row.to), text_cell(&row.memo, false))
 }
 
 /// Returns the memo that a cell stands for. The wallet's own files put apostrophes before text that a spreadsheet would
@@ -31,20 +34,30 @@ pub(super) fn list_text<'a>(rows: impl Iterator<Item = &'a Row>, chain: &Chain) 
 }
 
 /// The file of `--txids`.
-pub(super) struct TxidsFile<'a>(&'a Path);
+pub(super) struct TxidsFile<'a> {
+    path: &'a Path,
+    /// The list's id, as the first cell of each row.
+    id: String,
+}
 
 impl<'a> TxidsFile<'a> {
-    /// Refuses an existing file that this option has not written, such as the list itself, and a place that cannot be
-    /// written, so that neither shows only after the payment.
-    pub(super) fn new(path: &'a Path) -> Result<Self, Error> {
+    /// Refuses a place that cannot be written, and any file but that of this id. It may be the list itself, or last
+    /// month's file, whose txids would pass for those of this list after a kill.
+    pub(super) fn new(path: &'a Path, id: Option<&str>) -> Result<Self, Error> {
         if !path.exists() {
             replace_private(path, TXIDS_TITLES.as_bytes())?;
         }
-        let start = File::open(path).and_then(|file| read_bytes(file.take(TXIDS_TITLES.len() as u64)));
-        if start.map_err(Error::io("read", path))?.as_slice() != TXIDS_TITLES.as_bytes() {
-            return Err(PrivateFileError::Exists(path.to_owned()).into());
+        let id = text_cell(id.unwrap_or_default(), false);
+        let expected = format!("{TXIDS_TITLES}{id},");
+        let start = File::open(path).and_then(|file| read_bytes(file.take(expected.len() as u64)));
+        let start = start.map_err(Error::io("read", path))?;
+        if ![expected.as_bytes(), TXIDS_TITLES.as_bytes()].contains(&start.as_slice()) {
+            return Err(Error::input(format!(
+                "{} exists and is not overwritten, since it holds no txids of this id; name another file",
+                path.display()
+            )));
         }
-        Ok(Self(path))
+        Ok(Self { path, id })
     }
 
     /// Writes each row with its line in the list, and with its txid if that is known to be final.
@@ -55,10 +68,10 @@ impl<'a> TxidsFile<'a> {
     ) -> Result<(), Error> {
         let mut text = TXIDS_TITLES.to_owned();
         for (line, row, txid) in rows {
-            text +=
-                &format!("{line},{},{}\n", cells(row, chain), txid.map(|txid| txid.to_string()).unwrap_or_default());
+            let txid = txid.map(|txid| txid.to_string()).unwrap_or_default();
+            text += &format!("{},{line},{},{txid}\n", self.id, cells(row, chain));
         }
-        Ok(replace_private(self.0, text.as_bytes())?)
+        Ok(replace_private(self.path, text.as_bytes())?)
     }
 }
 

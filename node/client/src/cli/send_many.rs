@@ -40,7 +40,7 @@ pub struct SendManyArgs {
     #[arg(long, value_name = "COLUMN")]
     memo_column: Option<String>,
     /// Write each row into a CSV file, with its txid once that is final.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", requires = "id")]
     txids: Option<PathBuf>,
     /// Pay without asking for confirmation.
     #[arg(long)]
@@ -110,7 +110,7 @@ impl SendManyArgs {
         {
             return Err(Error::IdInUse(id.clone()));
         }
-        let file = self.txids.as_deref().map(TxidsFile::new).transpose()?;
+        let file = self.txids_file()?;
         let memo = given.rows.first().map(|row| row.memo.as_str()).unwrap_or_default();
         let order = self.fee.apply(Order::many(given.rows.iter().map(|row| (row.to, row.amount))).with_memo(memo));
         // A retry needs no money of its own, so a lack of it is reported only when paying.
@@ -125,17 +125,16 @@ impl SendManyArgs {
         let txid = match (&result, &order.id) {
             (Ok(Some(paid)), _) => paid.proven.map(|proven| proven.txid),
             // `submit` has paid the id, and `--unsigned` finds nothing to draft.
-            (Err(_), Some(id)) => wallet
-                .journal
-                .peek()
-                .await?
-                .payment_of_id(id)
-                .await?
-                .and_then(|done| if done.key == order.key() { Some(done.paid.txid) } else { None }),
+            (Err(_), Some(id)) => {
+                let done = wallet.journal.peek().await?.payment_of_id(id).await?;
+                done.filter(|done| done.key == order.key()).map(|done| done.paid.txid)
+            }
             _ => None,
         };
-        let rows = given.lines.iter().zip(&given.rows).map(|(line, row)| (*line, row, txid));
-        warn_if_lost(file.write(rows, wallet.chain()), output);
+        if txid.is_some() || result.is_ok() {
+            let rows = given.lines.iter().zip(&given.rows).map(|(line, row)| (*line, row, txid));
+            warn_if_lost(file.write(rows, wallet.chain()), output);
+        }
         result.map(drop)
     }
 
@@ -158,7 +157,7 @@ impl SendManyArgs {
                 "the id of a list of several transactions has at most {ID_BYTES_MAX} bytes"
             )));
         }
-        let file = self.txids.as_deref().map(TxidsFile::new).transpose()?;
+        let file = self.txids_file()?;
         let parts = payroll.parts_of(&given.rows);
         let mut payer = PartPayer::new(Progress::of(wallet, payroll).await?, &self.fee, output)?;
         let result = async {
@@ -171,7 +170,10 @@ impl SendManyArgs {
             payer.pay().await
         }
         .await;
-        if let Some(file) = file {
+        // A run that was refused, as that of a restored wallet, may know less than the file does.
+        if let Some(file) = file
+            && !payer.progress.payments().is_empty()
+        {
             let txids = parts.iter().map(|part| payer.progress.payments().get(part).map(|payment| payment.txid));
             let rows = given.lines.iter().zip(&given.rows).zip(txids).map(|((line, row), txid)| (*line, row, txid));
             warn_if_lost(file.write(rows, wallet.chain()), output);
@@ -186,6 +188,10 @@ impl SendManyArgs {
             (Error::Limit(problem), Some(line)) if problem.contains("memo") => self.at_line(line, problem),
             (error, _) => error,
         }
+    }
+
+    fn txids_file(&self) -> Result<Option<TxidsFile<'_>>, Error> {
+        self.txids.as_deref().map(|path| TxidsFile::new(path, self.fee.id.as_deref())).transpose()
     }
 
     fn confirm(&self) -> Result<(), Error> {
@@ -205,10 +211,10 @@ impl SendManyArgs {
             cells
         };
         let titles: &[&str] = if has_memos { &["PAYEE", "TIME", "MEMO", ""] } else { &["PAYEE", "TIME", ""] };
-        let payees = if rows.len() <= PAYEES_MAX {
-            table(titles, rows.iter().map(cells))
-        } else {
-            format!("{} address(es) listed more than once", counts.values().filter(|count| **count > 1).count())
+        let payees = match counts.values().filter(|count| **count > 1).count() {
+            _ if rows.len() <= PAYEES_MAX => table(titles, rows.iter().map(cells)) + "\n",
+            0 => String::new(),
+            repeated => format!("{repeated} address(es) listed more than once\n"),
         };
         let (each, parts) = match transactions {
             1 => ("", String::new()),
@@ -223,7 +229,7 @@ impl SendManyArgs {
             format!("; ignored: {}", ignored_columns.join(", "))
         };
         let summary = format!(
-            "{payees}\namounts from {amount_column}{ignored}\n{} payee(s), total {} TIME{parts}{cost}",
+            "{payees}amounts from {amount_column}{ignored}\n{} payee(s), total {} TIME{parts}{cost}",
             rows.len(),
             format_time(*total)
         );

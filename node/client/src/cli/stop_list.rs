@@ -85,7 +85,7 @@ pub(super) async fn cancel(
             "the unpaid rows are unknown: {text}. Record them for the list that they paid, with `send-many --paid-by`"
         )));
     }
-    held.as_ref().unwrap_or(&list).ensure_unpaid(output).await?;
+    held.as_ref().unwrap_or(&list).ensure_unpaid(!progress.payments().is_empty(), output).await?;
     if progress.payments().is_empty() {
         progress.files.remove().await?;
         let text = format!("{}: no row of this list can be paid any more", styled(GOOD, "cancelled"));

@@ -5,6 +5,7 @@ use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
 use crate::exit::Exit;
 use crate::history::{Extent, Query};
+use crate::journal::may_have_used;
 use crate::platform::quote;
 use crate::{Error, Wallet};
 use clap::Args;
@@ -68,7 +69,7 @@ pub(super) async fn refuse_id_of_other(
         return Err(Error::input(used(&journal.state, txid)));
     }
     let mut equals = Vec::new();
-    for neighbour in neighbours(wallet) {
+    for neighbour in neighbours(wallet).into_iter().filter(|state| may_have_used(state, id)) {
         // A neighbour's files may be unreadable, which must not stop this wallet.
         if let Ok(Some((txid, key))) = journal.payment_by_stranger(&neighbour, id).await
             && fits(&key)

@@ -15,6 +15,8 @@ use timecoin_protocol::address::Owner;
 /// The note of an order whose amount is not fixed, so that any payment may fit it.
 pub(super) const ANY_ORDER: &str = "any";
 const LOCK: &str = "lock";
+/// The note of a command that may have failed before it knew its order.
+const BEGUN: &str = "begun";
 
 /// The locks that this process holds until it ends.
 static HELD: Mutex<Vec<File>> = Mutex::new(Vec::new());
@@ -42,7 +44,10 @@ impl Tries {
                 Err(Error::Limit("another process is cancelling this id; nothing was sent".to_owned()))
             }
             // Another try may have just paid the id and removed the directory. The journal reports a faulty disk.
-            Ok(()) | Err(TryLockError::Error(_)) => Ok(()),
+            Ok(()) | Err(TryLockError::Error(_)) => {
+                self.note(BEGUN);
+                Ok(())
+            }
         }
     }
 
@@ -63,7 +68,14 @@ impl Tries {
 
     pub(super) fn keys(&self) -> Vec<String> {
         let entries = self.0.read_dir().into_iter().flatten().flatten();
-        entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| name != LOCK).collect()
+        entries
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter(|name| name != LOCK && name != BEGUN)
+            .collect()
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.0.join(BEGUN).exists()
     }
 
     /// Removes the traces of an id that is paid.

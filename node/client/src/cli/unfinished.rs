@@ -180,7 +180,7 @@ impl CancelArgs {
             }
         };
         if let Some(held) = held {
-            held.ensure_unpaid(output).await?;
+            held.ensure_unpaid(false, output).await?;
         }
         output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), || {
             let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));

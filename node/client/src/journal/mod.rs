@@ -25,6 +25,8 @@ mod succession;
 
 pub(crate) use record::Record;
 pub use record::Stage;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use succession::may_have_used;
 
 use crate::error::PAID_CONTENT;
 use crate::host::{CLAIM_INTERVAL, Claim, Host, Stopwatch};

@@ -13,6 +13,9 @@ use std::path::{Path, PathBuf};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 
+/// Length of a genesis hash, with which the name of a journal begins.
+const HASH_CHARS: usize = 64;
+
 /// The outcome of [`Journal::inherit`].
 #[derive(Default)]
 pub(crate) struct Inheritance {
@@ -22,6 +25,17 @@ pub(crate) struct Inheritance {
     pub(crate) unfinished: Vec<Txid>,
     /// Ids for which this wallet has a payment of its own.
     pub(crate) clashes: Vec<String>,
+}
+
+/// Returns `false` if no wallet in a state directory can have used an id. It reads no file, since a service may have
+/// thousands of such directories.
+pub(crate) fn may_have_used(state: &Path, id: &str) -> bool {
+    let paid = Path::new("done").join(super::id_name(id));
+    let has_records =
+        |journal: &Path| journal.join("open").read_dir().is_ok_and(|mut records| records.next().is_some());
+    let journals =
+        state.read_dir().into_iter().flatten().flatten().filter(|entry| entry.file_name().len() > HASH_CHARS);
+    journals.map(|entry| entry.path()).any(|journal| journal.join(&paid).is_file() || has_records(&journal))
 }
 
 impl Journal {
@@ -89,7 +103,10 @@ impl Journal {
             // Each network keeps its journal, so payments before a relaunch count as they did for the other wallet.
             let mut heir = self.of(&self.state, stranger.genesis, self.home);
             heir.others.clone_from(&self.others);
-            inherit_lists(&stranger.directory(), &heir.directory())?;
+            // Without its rows, the heir refuses the id of a list, and so cannot pay an unfinished part again.
+            if inheritance.unfinished.is_empty() {
+                inherit_lists(&stranger.directory(), &heir.directory())?;
+            }
             heir.copy_from(stranger, &mut inheritance).await?;
         }
         Ok(inheritance)

@@ -159,7 +159,7 @@ impl Wallet {
     }
 
     /// Returns the first block from which all addresses were searched. A wallet with fixed keys needs no search.
-    pub(super) async fn searched_from(&self) -> Result<u64, Error> {
+    pub(crate) async fn searched_from(&self) -> Result<u64, Error> {
         if !self.keys.can_grow() {
             return Ok(BIRTH);
         }

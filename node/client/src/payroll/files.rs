@@ -80,7 +80,7 @@ pub(crate) fn inherit_lists(old: &Path, new: &Path) -> Result<(), Error> {
     for entry in shelf.read_dir().map_err(Error::io("read", &shelf))? {
         let name = entry.map_err(Error::io("read", &shelf))?.file_name();
         let (from, to) = (shelf.join(&name), new.join(LISTS).join(&name));
-        if !from.is_dir() || exists(&to.join(ROWS))? {
+        if !from.is_dir() {
             continue;
         }
         let Some(stored) = read_json::<StoredRows>(&from.join(ROWS))? else { continue };
@@ -96,7 +96,9 @@ pub(crate) fn inherit_lists(old: &Path, new: &Path) -> Result<(), Error> {
         if is_stopped {
             replace_private(&to.join(STOPPED), b"")?;
         }
-        replace_private(&to.join(ROWS), stored.text()?.as_bytes())?;
+        if !exists(&to.join(ROWS))? {
+            replace_private(&to.join(ROWS), stored.text()?.as_bytes())?;
+        }
     }
     Ok(())
 }

@@ -111,6 +111,10 @@ impl<'a> Progress<'a> {
         Ok(done.is_some())
     }
 
+    pub(crate) const fn is_saved(&self) -> bool {
+        self.is_saved
+    }
+
     /// Binds the id to the rows. This must come before any part is signed or recorded.
     pub(crate) async fn save(&mut self) -> Result<(), Error> {
         if !self.is_saved {

@@ -26,14 +26,19 @@ fn a_payout_that_lacked_money_is_cancelled_and_its_id_is_free() {
 }
 
 #[test]
-fn an_id_that_was_never_tried_is_cancelled_unless_a_copy_has_made_a_payment() {
+fn an_id_that_was_never_tried_is_named_as_such_unless_a_copy_has_made_a_payment() {
     let net = Net::new();
     let shop = net.address(SHOP);
     ann(&net, &format!("send {shop} 1 --id a --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
     // The cancellation is in no journal, and yet it is no copy's payment.
     ann(&net, "cancel --id a").ok();
     ann(&net, &format!("send {shop} 1 --id b")).ok();
-    assert!(ann(&net, "cancel --id c").ok().err.contains("knows no try"));
+    // Regression test: a mistyped id was called cancelled.
+    for _ in 0..2 {
+        let unknown = ann(&net, "cancel --id c");
+        assert_eq!((unknown.code, unknown.out.as_str()), (2, ""));
+        unknown.fails_with("knows no try");
+    }
     ann(&net, "cancel --id b --state-dir restored").fails_with("may be paid");
     ann(&net, "history --csv --state-dir restored").ok();
 }

@@ -105,6 +105,8 @@ fn a_long_list_pays_each_row_once_in_any_order_and_names_the_txids() {
     assert!(net.cli(PAY).ok().out.contains("nothing new was sent"));
     assert_eq!(times_paid(&net, 600), [1; 600]);
     assert_eq!(net.cli("unfinished").ok().out.trim(), "no unfinished payments");
+    net.cli("send-many wages.csv --yes --id next --txids paid.csv").fails_with("holds no txids of this id");
+    net.cli(&format!("--state-dir restored {PAY} --txids paid.csv")).fails_with("a copy of this wallet");
     net.cli("cancel --id wages").fails_with("all 600 rows of the list are paid");
 
     let history = net.cli("--json history").json();
@@ -119,7 +121,11 @@ fn a_long_list_pays_each_row_once_in_any_order_and_names_the_txids() {
         );
     }
     let line = |(line, (address, units)): (usize, (String, u64))| {
-        format!("{line},{address},{},\"\",{}", format_time(Amount(units)), txids[address.as_str()].as_str().unwrap())
+        format!(
+            "\"wages\",{line},{address},{},\"\",{}",
+            format_time(Amount(units)),
+            txids[address.as_str()].as_str().unwrap()
+        )
     };
     let expected: Vec<String> = (2..).zip((0..600).rev().map(row)).map(line).collect();
     assert_eq!(Vec::from_iter(std::fs::read_to_string(net.path("paid.csv")).unwrap().lines().skip(1)), expected);
@@ -232,6 +238,42 @@ fn a_new_wallet_that_inherits_a_list_pays_only_its_rest() {
     new(&format!("wallet inherit state/{old}")).ok();
     new(PAY).ok();
     assert_eq!(times_paid(&net, 600), [1; 600]);
+}
+
+/// Regression test: the heir paid the rows that the old wallet had written out as unpaid.
+#[test]
+fn a_new_wallet_inherits_that_a_list_was_stopped() {
+    let net = with_list(600);
+    let old = |line: &str| net.cli(&format!("--state-dir state {line}"));
+    let new = |line: &str| net.cli(&format!("--keystore new.json --state-dir state {line}"));
+    new("wallet create --network devnet").ok();
+    net.send(RICH, &new("address").first_line(), "5");
+    old(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still become final");
+    let inherit = format!("wallet inherit state/{}", net.cli("address").first_line());
+    new(&inherit).fails_with("unfinished payment");
+    new(PAY).fails_with("belongs to a payment");
+    old("cancel --id wages").fails_with("too late for 255");
+    new(&inherit).ok();
+    new(PAY).fails_with("this list was stopped");
+}
+
+#[test]
+fn without_old_blocks_a_list_can_be_stopped_but_a_restored_wallet_begins_none() {
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    net.send(RICH, &net.create_wallet(), "500");
+    let rows: String = (0..300).map(|number| format!("{},1.1250\n", row(number).0)).collect();
+    std::fs::write(net.path("wages.csv"), rows).unwrap();
+    net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still become final");
+    let (_late, _port, pruned) = net.join_late();
+    net.cli(&format!("{PAY} --state-dir restored {pruned}")).fails_with("before it was restored");
+    for _ in 0..2 {
+        let stopped = net.cli(&format!("cancel --id wages {pruned}"));
+        std::fs::write(net.path("rest.csv"), &stopped.out).unwrap();
+        stopped.fails_with("too late for 255 of the 300 rows");
+    }
+    net.cli("send-many rest.csv --yes --id rest").ok();
+    net.await_empty_pool();
+    assert!((0..300).all(|number| net.money(&row(number).0) == 112_500_000));
 }
 
 #[test]
