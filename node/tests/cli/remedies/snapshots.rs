@@ -35,7 +35,7 @@ fn a_node_from_a_snapshot_gets_all_blocks_as_the_messages_say() {
     let (mut site, _) = carried();
     site.set("new-node", "node.archive", true);
     site.start_with("new-node", "--log-level warn 2> log");
-    site.until("cat log", |log| log.contains("sync a new data directory"));
+    site.until("cat log", |log| log.contains("rename its data directory, and start it again"));
     site.stop("new-node");
     site.run("mv new-node/data old-data");
     site.start("new-node");

@@ -3,7 +3,7 @@
 use super::space::{BLOCKS, block_bytes, long_chain};
 use super::{Chain, Layout};
 use serde_json::json;
-use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, has_programs, run, until};
+use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, has_programs, until};
 use timecoin_node::bounds::DISK_FREE_BYTES_MIN;
 
 const NAME: &str = "follower";
@@ -68,15 +68,13 @@ fn a_node_with_a_budget_prunes_before_a_full_disk_stops_it_or_keeps_it_from_star
     let chain = long_chain(Layout::Segments);
     let fill =
         format!("mount -o remount,size=$(($(stat -fc \"(%b - %f) * %S\" data) + {DISK_FREE_BYTES_MIN} - 200000)) data");
-    let timed = |then: &str| {
+    let start = |then: &str| {
         let script = format!(
             "mkdir -p data; mount -t tmpfs -o size=3g disk data; cp -r ../node-1/data/. data; {then}; exec \"$@\""
         );
         let mut timed = chain.network.wrapped(&["unshare", "--mount", "sh", "-ec", &script, "sh"], NAME);
-        timed.arg("--set=node.prune=5GB");
-        timed
+        Node::start(timed.arg("--set=node.prune=5GB"))
     };
-    let start = |then: &str| Node::start(&mut timed(then));
     let keeps_twelve_epochs = |node: &Node| {
         let health = node.await_health(", to block ");
         let first: u64 = health.split_once(", to block ").unwrap().1.lines().next().unwrap().parse().unwrap();
@@ -94,7 +92,6 @@ fn a_node_with_a_budget_prunes_before_a_full_disk_stops_it_or_keeps_it_from_star
 
     // Regression test: the blocks went although they were on another disk, which freed nothing.
     let link = "cp -r data/blocks elsewhere; rm -r data/blocks; ln -s ../elsewhere data/blocks";
-    let refused = run(&mut timed(&format!("{link}; {fill}")));
-    assert!(refused.code != 0 && refused.err.contains("free"), "{}", refused.err);
-    chain.script(NAME, "diff -r elsewhere ../node-1/data/blocks", 0);
+    let health = start(&format!("{link}; {fill}")).await_health("free some space");
+    assert!(health.contains(", to the start of the network"), "{health}");
 }
