@@ -1,6 +1,7 @@
 //! redb files whose damage becomes an error, never a wrong row or a panic.
 
 mod checked;
+mod deferred;
 pub(super) mod guard;
 mod header;
 mod live;
@@ -21,6 +22,7 @@ use super::{LongWork, StoreError, StoreFile};
 use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
 use crate::platform::link_target;
 use checked::Checked;
+use deferred::Deferred;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, DatabaseError, Durability, StorageBackend, WriteTransaction};
 use std::fs::{File, TryLockError};
@@ -51,6 +53,7 @@ pub struct DatabaseFile {
     database: Option<Database>,
     damage: Arc<OnceLock<String>>,
     is_abandoned: Arc<AtomicBool>,
+    disk: Deferred,
     lock: Option<FileLock>,
 }
 
@@ -122,8 +125,9 @@ impl DatabaseFile {
         let damage = Arc::default();
         let disk = Checked::new(file, disk, Arc::clone(&damage));
         let is_abandoned = Arc::clone(&disk.is_abandoned);
-        let database = file.tried(|| builder.create_with_backend(disk))?;
-        Ok(Self { file, database: Some(database), damage, is_abandoned, lock: None })
+        let disk = Deferred::new(disk);
+        let database = file.tried(|| builder.create_with_backend(disk.clone()))?;
+        Ok(Self { file, database: Some(database), damage, is_abandoned, disk, lock: None })
     }
 
     /// Ends all writes, even those that close the database. They would damage a backup that was copied over it,
