@@ -281,9 +281,12 @@ pub const RELAYS: usize = 2;
 pub(crate) const SOURCE_OVERLAP_MS: u64 = 20_000;
 /// Time beyond two block intervals after which a silent relay is replaced, in milliseconds.
 pub const RELAY_SILENCE_MS: u64 = 10_000;
-/// Bytes of votes relayed per validator and second. The burst is twice that, enough for the largest
-/// seal. Votes for 5,000 payments per second take 330 kB.
-pub const RELAYED_BYTES_PER_SECOND_MAX: u32 = 512 * 1024;
+/// Bytes of a validator's Prepare and Commit votes for one payment under load: two txids, and their share of the batches.
+const VOTE_BYTES_PER_PAYMENT: usize = 66;
+/// Bytes of votes relayed per validator and second: those for a full block of payments. The burst is twice that, enough
+/// for the largest seal.
+pub const RELAYED_BYTES_PER_SECOND_MAX: u32 =
+    (VOTE_BYTES_PER_PAYMENT * timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX) as u32;
 /// Number of peers that this node relays votes to under any load, besides validators and bootstrap peers.
 /// Others are served while its bandwidth allows, and prefer another relay.
 pub const RELAY_TAKERS_MAX: usize = 32;

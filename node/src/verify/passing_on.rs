@@ -44,7 +44,7 @@ mod tests {
         for ms in 0..10_000 {
             let now = start + Duration::from_millis(ms);
             passed_on += if quotas.allow(greedy, 10_000, now) { 10_000 } else { 0 };
-            assert!(ms % 20 != 0 || quotas.allow(honest, 6_600, now), "votes for 5,000 payments a second");
+            assert!(ms % 20 != 0 || quotas.allow(honest, 26_400, now), "votes for 20,000 payments a second");
         }
         let most = 12 * RELAYED_BYTES_PER_SECOND_MAX;
         assert!(passed_on <= most && passed_on > most / 2, "{passed_on} of 100 MB");
