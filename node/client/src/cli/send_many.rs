@@ -234,11 +234,11 @@ impl SendManyArgs {
             format_time(*total)
         );
         let listed = rows.iter().map(|row| {
-            let mut payee = json!({"address": chain.address(&row.to), "amount": row.amount});
+            let address = chain.address(&row.to);
             if has_memos {
-                payee["memo"] = json!(row.memo);
+                return json!({"address": address, "amount": row.amount, "memo": row.memo});
             }
-            payee
+            json!({"address": address, "amount": row.amount})
         });
         let value = json!({
             "payees": Vec::from_iter(listed), "total": total, "fee": fee, "amount_column": amount_column,

@@ -114,11 +114,12 @@ pub async fn run(world: &World) {
         format!("the restored shop has booked {:?}, not {:?}", reported.borrow(), expected.borrow())
     });
     let found = balance(world).await;
-    let mut state = world.state();
-    let coins = (0..=customers).flat_map(|address| state.ledger.coins_of(own(address), IN_POOL));
-    let units = coins.map(|coin| coin.amount.units()).sum();
-    state.check(found == Some(units), || format!("the restored shop finds {found:?} of {units} units"));
-    drop(state);
+    let units = {
+        let state = world.state();
+        let coins = (0..=customers).flat_map(|address| state.ledger.coins_of(own(address), IN_POOL));
+        coins.map(|coin| coin.amount.units()).sum()
+    };
+    world.check(found == Some(units), || format!("the restored shop finds {found:?} of {units} units"));
     Box::pin(repeat_payout(world, customers)).await;
     Box::pin(count_searches(world)).await;
 }
