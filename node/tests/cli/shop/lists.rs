@@ -337,8 +337,9 @@ fn killed_lists_pay_each_row_once_also_offline() {
     killed_lists_pay_each_row_once(2_500, 4);
 }
 
+/// The long form: `cargo full --test cli shop::lists -- --ignored --nocapture`.
 #[test]
-#[ignore = "takes half a minute"]
+#[ignore = "takes a minute"]
 fn lists_of_10_000_rows_pay_each_once_amid_20_kills() {
     killed_lists_pay_each_row_once(10_000, 20);
 }
