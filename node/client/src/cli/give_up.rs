@@ -29,16 +29,19 @@ pub(super) struct HeldId<'a> {
     record: Option<Record>,
 }
 
-/// Returns whether an order with an id can have made a transaction.
-fn may_have_id(body: &TransactionBody) -> bool {
+/// Returns whether a transaction pays an order. Cancellations and withdrawals have neither a record nor an id.
+pub(super) fn pays_order(body: &TransactionBody) -> bool {
     !is_cancellation(body) && !body.outputs.iter().any(|output| matches!(output.lock, Lock::Unbonding { .. }))
 }
 
 impl<'a> HeldId<'a> {
-    /// Holds an id, or fails if a command is trying to pay it.
-    pub(super) async fn new(wallet: &'a Wallet, id: &str) -> Result<Self, Error> {
+    /// Holds an id, or fails if a command is trying to pay it. `key` is that of its order, if the caller knows it.
+    pub(super) async fn new(wallet: &'a Wallet, id: &str, key: Option<&str>) -> Result<Self, Error> {
         let tries = Tries::of(&wallet.journal.state, wallet.home(), id);
         tries.exclude()?;
+        if let Some(key) = key {
+            tries.note(key);
+        }
         let record = wallet.journal.peek().await?.take(|record| record.facts.id.as_deref() == Some(id));
         // The record is about to be removed, and the command may be repeated.
         if let Some(record) = &record {
@@ -64,7 +67,7 @@ impl<'a> HeldId<'a> {
         for txids in copied.chunks(PROOFS_AT_ONCE) {
             for body in wallet.chain().bodies(txids, Presence::Expected).await? {
                 let body = body?;
-                if may_have_id(&body) {
+                if pays_order(&body) {
                     return Err(self.paid_by_copy(body.txid(), !is_open_ended));
                 }
             }

@@ -2,6 +2,7 @@
 
 use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
 use super::draft_file::{DraftFile, is_bonded, read_draft, txids};
+use super::give_up::pays_order;
 use super::node_args::NodeArgs;
 use super::output::{Output, table};
 use super::parts;
@@ -15,7 +16,6 @@ use crate::history::{date, memo_text, payers};
 use crate::host::Host;
 use crate::journal::Author;
 use crate::payroll::{ListFiles, Progress};
-use crate::send::is_cancellation;
 use crate::system::System;
 use crate::text::printable;
 use crate::wallet::{ACCOUNT, Draft, check_fee, fee_limit, format_time};
@@ -178,10 +178,9 @@ fn sums(draft: &Draft, own: &[Owner]) -> String {
 /// Warns of a payment that `wallet` has not drafted, since only its record says whether to look for an equal one.
 async fn warn_unless_recorded(draft: &Draft, wallet: Option<&Wallet>, output: Output) -> Result<(), Error> {
     // Cancellations and withdrawals have no record, and cannot be made twice.
-    let is_payment = |body: &&TransactionBody| {
-        !is_cancellation(body) && !body.outputs.iter().any(|payee| matches!(payee.lock, Lock::Unbonding { .. }))
+    let Some(body) = draft.transactions().iter().map(|one| &one.body).find(|body| pays_order(body)) else {
+        return Ok(());
     };
-    let Some(body) = draft.transactions().iter().map(|one| &one.body).find(is_payment) else { return Ok(()) };
     if let Some(wallet) = wallet
         && matches!(wallet.journal.lock().await?.author(body.txid()).await?, Author::Journal)
     {

@@ -100,7 +100,7 @@ fn in_context(error: Error, progress: &Progress<'_>, output: Output) -> Error {
         output.warn(&format!("{paid} of {parts} parts are final; the error below is only about the rest"));
     }
     match error {
-        // Its hint would record one part, or pay all others again.
+        // The usual hint names --again, which would also repeat the other parts that the copy has paid.
         Error::PaidByCopy(txid) => {
             Error::Limit(format!("a copy of this wallet has just made a payment that equals a part, {txid}"))
         }
@@ -134,10 +134,7 @@ impl<'a> PartPayer<'a> {
         let wallet = self.progress.wallet();
         let first = self.progress.payroll.order(0, &self.options);
         let (id, key) = (self.progress.payroll.id.clone(), first.key());
-        if let Some(txid) = self.fee.forget {
-            wallet.journal.keep_attempts(txid).await?;
-            wallet.forget(txid).await?;
-        }
+        self.fee.forget_first(wallet).await?;
         let Some(next) = self.progress.next().await? else { return Ok(None) };
         ensure_may_go_on(&self.progress, self.options.wait)?;
         first.check()?;
@@ -233,7 +230,7 @@ impl<'a> PartPayer<'a> {
             self.progress.save().await?;
             let order = self.progress.payroll.order(next.part, &self.options);
             if let Some(path) = &self.fee.unsigned {
-                return self.draft(&order, next.part, DraftFile::new(path)?).await;
+                return self.draft(&order, DraftFile::new(path)?).await;
             }
             let paid = wallet.pay_keeping_cause(&order, &mut self.observer).await;
             advance(&mut self.progress, next.part, &paid.map_err(|failure| shown(failure, self.output))?, self.output);
@@ -246,11 +243,11 @@ impl<'a> PartPayer<'a> {
     }
 
     /// Writes the unpaid parts into one file. `order` is that of the first.
-    async fn draft(&mut self, order: &Order, part: usize, file: DraftFile<'_>) -> Result<(), Error> {
+    async fn draft(&mut self, order: &Order, file: DraftFile<'_>) -> Result<(), Error> {
         let wallet = self.progress.wallet();
         let mut transactions = drafted(wallet, order, &mut self.observer).await?.transactions().to_vec();
         let first = transactions.first().ok_or_else(|| Error::internal("a draft is empty"))?;
-        let parts: Vec<usize> = self.progress.unpaid().skip_while(|unpaid| *unpaid < part).collect();
+        let parts: Vec<usize> = self.progress.unpaid().collect();
         let orders = parts.iter().skip(1).map(|part| self.progress.payroll.order(*part, &self.options));
         let successors = wallet.successors(order, first, orders, DRAFT_BYTES_MAX).await?;
         transactions.extend(successors);

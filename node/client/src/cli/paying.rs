@@ -48,7 +48,7 @@ pub struct FeeArgs {
     /// Give up this unfinished payment and use other coins. If a node kept it, you may pay twice;
     /// `time-cli cancel` is safe.
     #[arg(long, value_name = "TXID")]
-    pub forget: Option<Txid>,
+    forget: Option<Txid>,
     /// Write the payment into a file for `time-cli sign` and `time-cli submit`, instead of sending it.
     #[arg(long, value_name = "FILE")]
     pub unsigned: Option<PathBuf>,
@@ -106,13 +106,19 @@ impl FeeArgs {
         result
     }
 
-    async fn pay_or_draft(&self, wallet: &Wallet, order: Order, printer: &mut Printer) -> Result<Option<Paid>, Error> {
-        let order = self.apply(order);
-        let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
+    /// Gives up the payment of `--forget`, if there is one.
+    pub async fn forget_first(&self, wallet: &Wallet) -> Result<(), Error> {
         if let Some(txid) = self.forget {
             wallet.journal.keep_attempts(txid).await?;
             wallet.forget(txid).await?;
         }
+        Ok(())
+    }
+
+    async fn pay_or_draft(&self, wallet: &Wallet, order: Order, printer: &mut Printer) -> Result<Option<Paid>, Error> {
+        let order = self.apply(order);
+        let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
+        self.forget_first(wallet).await?;
         let tries = self.id.as_deref().map(|id| Tries::of(&wallet.journal.state, wallet.home(), id));
         if let (Some(id), Some(tries)) = (&self.id, &tries) {
             let key = order.key();

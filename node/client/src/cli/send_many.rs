@@ -104,7 +104,8 @@ impl SendManyArgs {
     }
 
     async fn pay_at_once(&self, wallet: &Wallet, given: &Given, output: Output) -> Result<(), Error> {
-        // These rows may be the first part of a longer list, whose payment would pass for theirs.
+        // A long list pays its first part under its own id. A short list with just those rows would be reported as
+        // paid, instead of being refused as a changed list.
         if let Some(id) = &self.fee.id
             && ListFiles::find(wallet, id).await?.is_some()
         {

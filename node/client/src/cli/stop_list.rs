@@ -7,7 +7,6 @@ use super::draft_file::DraftFile;
 use super::give_up::HeldId;
 use super::output::{GOOD, Output, styled};
 use super::row_files::list_text;
-use super::tries::Tries;
 use crate::payroll::{ListFiles, Progress, Row, list_id};
 use crate::{Error, Wallet};
 use serde_json::json;
@@ -43,7 +42,7 @@ pub(super) async fn cancel(
 ) -> Result<(), Error> {
     let wallet = progress.wallet();
     let id = progress.payroll.id.clone();
-    let list = HeldId::new(wallet, &id).await?;
+    let list = HeldId::new(wallet, &id, Some(&progress.payroll.key(0))).await?;
     let mut lost_to = None;
     // A part may win against its cancellation, and a signed file may hold its successor.
     let held = loop {
@@ -59,8 +58,8 @@ pub(super) async fn cancel(
                 "{part_id:?} has become final, but its proof is missing; repeat this command"
             )));
         }
-        Tries::of(&wallet.journal.state, wallet.home(), &part_id).note(&progress.payroll.key(next.part));
-        let held = if next.part > 0 { Some(HeldId::new(wallet, &part_id).await?) } else { None };
+        let key = progress.payroll.key(next.part);
+        let held = if next.part > 0 { Some(HeldId::new(wallet, &part_id, Some(&key)).await?) } else { None };
         let result = match (next.latest, &file) {
             (None, _) => Ok(()),
             (Some(txid), _) if next.live.is_empty() => wallet.forget(txid).await,

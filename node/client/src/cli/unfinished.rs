@@ -168,7 +168,7 @@ impl CancelArgs {
             return Box::pin(stop_list::cancel(list, file, self.fee_rate, stop, output)).await;
         }
         let held = match &self.id {
-            Some(id) => Some(HeldId::new(wallet, id).await?),
+            Some(id) => Some(HeldId::new(wallet, id, None).await?),
             None => None,
         };
         let txid = self.payment(wallet).await?;

@@ -148,7 +148,7 @@ fn a_list_is_checked_whole_before_its_first_payment() {
     write_list(&net, 0..100_001);
     net.cli(PAY).fails_with("line 100002: one list has at most 100000 payees");
     assert_eq!(net.cli("--json balance").json()["spendable"], 500 * TIME);
-    // None of these has taken the id. A list that has is not extended under it.
+    // A refused list leaves its id free. A paid list binds it, so no row can be added later.
     write_list(&net, 0..255);
     assert!(net.cli(PAY).ok().out.contains("\nfinal in "));
     write_list(&net, 0..256);
@@ -224,6 +224,18 @@ fn a_wallet_that_is_restored_midway_pays_no_row_again() {
     assert_eq!(times_paid(&net, 800).iter().sum::<u64>(), 800 + 510);
     restored(&format!("{PAY} --again")).ok();
     assert_eq!(times_paid(&net, 800), [2; 800]);
+}
+
+/// Regression test: the next part had no try yet, so `cancel` said that nothing was paid.
+#[test]
+fn a_list_is_stopped_between_two_parts() {
+    let net = with_list(600);
+    net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still become final");
+    // The refusing node has kept nothing, so this is the state after a kill before the second part.
+    net.records().iter().for_each(|record| std::fs::remove_file(record).unwrap());
+    assert_eq!(net.cli("unfinished").ok().out.trim(), "no unfinished payments");
+    net.cli("cancel --id wages").fails_with("too late for 255 of the 600 rows");
+    net.cli(PAY).fails_with("this list was stopped");
 }
 
 #[test]
