@@ -91,6 +91,12 @@ impl Params {
     pub fn from_text(text: String) -> Result<Self, serde_json::Error> {
         JsonRawValue::from_string(text).map(Self)
     }
+
+    /// Returns parameters with one list, which has the items of all `parts`. Each part must be a list with items.
+    pub(crate) fn list_of<'a>(parts: impl Iterator<Item = &'a Self>) -> Result<Self, serde_json::Error> {
+        let items: Vec<_> = parts.map(|part| part.0.get().trim_start_matches('[').trim_end_matches(']')).collect();
+        Self::from_text(format!("[[{}]]", items.join(",")))
+    }
 }
 
 impl ToRpcParams for Params {

@@ -8,7 +8,7 @@ use crate::endpoints::Endpoints;
 use crate::failure::{Failure, Misuse};
 use crate::load::bank::GROUP_ACCOUNTS_MAX;
 use crate::load::{
-    Connections, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, measure, svg,
+    Connections, Extras, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, measure, svg,
 };
 use clap::Args;
 use serde_json::json;
@@ -21,6 +21,8 @@ use timecoin_node::signals::StopSignals;
 const ACCOUNTS_MAX: i64 = 100_000;
 /// Maximum size of a grown ledger, which the funded accounts can pay for.
 const OUTPUTS_MAX: i64 = 200_000_000;
+/// Longest interval between batches, in milliseconds. A longer wait could not be told from a generator that falls behind.
+const BATCH_MS_MAX: u64 = 100;
 
 /// Arguments of `load`.
 #[derive(Clone, Debug, Args)]
@@ -28,6 +30,7 @@ const OUTPUTS_MAX: i64 = 200_000_000;
     testnet load --rate 200 --seconds 10 --double-spends 0.02 --chains 0.2\n  \
     testnet load --endpoints devnet/endpoints.json --rate 50 --seconds 30 --json report.json\n  \
     testnet load --nodes 1 --outputs 1000000 --rate 1500\n  \
+    testnet load --rate 5000 --batch-ms 20\n  \
     testnet load --find-max --seconds 10 --p99-ms 1000\n\n\
     The rate counts transactions, both halves of a double spend. Payments arrive at random (Poisson), whether or\n\
     not earlier ones are answered; finality counts from the planned moment of sending. Without --endpoints, a\n\
@@ -61,6 +64,10 @@ pub struct LoadArgs {
     /// another owner, and pays a new address. Ten million take about 8 GB on each node.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=OUTPUTS_MAX), conflicts_with_all = ["accounts", "readers"])]
     outputs: Option<u32>,
+    /// Send each node one batch (`sendrawtransactions`) in this many milliseconds, instead of one request per
+    /// payment. The wait for the batch counts as time to finality.
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=BATCH_MS_MAX))]
+    batch_ms: Option<u64>,
     /// Seed for timing, nodes and keys; random by default.
     #[arg(long)]
     seed: Option<u64>,
@@ -181,9 +188,12 @@ impl LoadArgs {
     }
 
     async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Measured, Failure> {
-        let outputs = self.outputs.map(|outputs| outputs as usize);
-        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle), self.readers.into(), outputs))
-            .await
+        let extras = Extras {
+            readers: self.readers.into(),
+            outputs: self.outputs.map(|outputs| outputs as usize),
+            batch: self.batch_ms.map(Duration::from_millis),
+        };
+        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle), extras)).await
     }
 
     fn shape(&self, rate: f64, endpoints: &Endpoints) -> Shape {

@@ -73,15 +73,24 @@ pub async fn run(
     run.finish(settle).await
 }
 
-/// Like [`run`], and counts the work of the nodes from the first payment until all are settled. Meanwhile
-/// `readers` clients check the answers about money. With `outputs`, the payments spend old coins of a ledger that large.
+/// The options of a run that [`Shape`] cannot gain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Extras {
+    /// Number of clients that check the answers about money during the run.
+    pub(crate) readers: usize,
+    /// The size of a ledger whose old coins the payments spend.
+    pub(crate) outputs: Option<usize>,
+    /// The interval between batches, if payments share requests.
+    pub(crate) batch: Option<Duration>,
+}
+
+/// Like [`run`], and counts the work of the nodes from the first payment until all are settled.
 pub(crate) async fn measure(
     connections: &Connections,
     endpoints: &Endpoints,
     shape: &Shape,
     settle: Duration,
-    readers: usize,
-    outputs: Option<usize>,
+    Extras { readers, outputs, batch }: Extras,
 ) -> Result<Measured, Failure> {
     let mut run = match outputs {
         Some(outputs) => Run::on_large_ledger(connections, endpoints, shape, outputs).await?,
@@ -89,7 +98,7 @@ pub(crate) async fn measure(
     };
     let readers = if readers > 0 { Some(run.start_readers(readers).await?) } else { None };
     let before = Scrape::of(endpoints).await;
-    run.send().await;
+    run.send_in(batch).await;
     let mut report = run.finish(settle).await?;
     let work = Work::between(&before, &Scrape::of(endpoints).await, report.counts.accepted);
     let readers = OptionFuture::from(readers.map(Readers::finish)).await.transpose()?;
@@ -174,11 +183,16 @@ impl<'a> Run<'a> {
 
     /// Sends all payments on schedule, and returns when every call is answered.
     pub async fn send(&mut self) {
+        self.send_in(None).await;
+    }
+
+    /// Like [`send`](Self::send), but with one request per node and `batch` interval, if there is one.
+    async fn send_in(&mut self, batch: Option<Duration>) {
         let sampler = Sampler::start(self.connections.calls.clone(), self.endpoints);
         let mut senders = JoinSet::new();
         self.board.begin();
         for (node, client) in self.connections.calls.iter().enumerate() {
-            senders.spawn(Sender::new(client.clone(), self.board.clone(), node, &self.signed).run());
+            senders.spawn(Sender::new(client.clone(), self.board.clone(), node, &self.signed, batch).run());
         }
         while senders.join_next().await.is_some() {}
         self.samples = sampler.finish().await;

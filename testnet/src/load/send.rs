@@ -1,5 +1,8 @@
 //! Sends payments on schedule without waiting for responses (an open loop). A delayed payment
 //! counts as late and is never skipped.
+//!
+//! Each payment has a request of its own, as from a wallet. With a batch interval, it waits for the end of its
+//! interval and shares a request with the others, as from an exchange. That wait counts as time to finality.
 
 use super::board::Board;
 use super::plan::Source;
@@ -10,45 +13,68 @@ use futures::stream::FuturesUnordered;
 use serde::de::IgnoredAny;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use timecoin_api::Submission;
+use timecoin_node::rpc::bounds::SENT_TRANSACTIONS_MAX;
 use tokio::sync::Notify;
 
 /// Refusal reason for a payment that was skipped because its parent was not accepted.
 pub const PARENT_REFUSED: &str = "parent-not-accepted";
 
+/// A payment's index, and its parameters for `sendrawtransaction`.
+type Unsent = (usize, Params);
+/// A payment's index, and whether the node accepted it.
+type Answer = (usize, Result<(), CallError>);
+
 /// One node's share of a run.
 pub struct Sender {
     client: Arc<NodeClient>,
     board: Arc<Board>,
-    /// Index and parameters of the unsent payments, in time order.
-    queue: std::vec::IntoIter<(usize, Params)>,
+    /// The interval between batches, if payments share requests.
+    batch: Option<Duration>,
+    /// The unsent payments, in time order.
+    queue: std::vec::IntoIter<Unsent>,
     /// Due payments waiting for their parent to be accepted.
-    waiting: HashMap<usize, (usize, Params)>,
+    waiting: HashMap<usize, Unsent>,
 }
 
 impl Sender {
     /// Creates the sender for the payments planned for `node`.
-    pub fn new(client: Arc<NodeClient>, board: Arc<Board>, node: usize, signed: &[Signed]) -> Self {
+    pub fn new(
+        client: Arc<NodeClient>,
+        board: Arc<Board>,
+        node: usize,
+        signed: &[Signed],
+        batch: Option<Duration>,
+    ) -> Self {
         let payments = board.plan.payments.iter().zip(signed).enumerate();
         let own = payments.filter(|(_, (payment, _))| payment.node == node);
         let queue: Vec<_> = own.map(|(index, (_, one))| (index, one.params.clone())).collect();
-        Self { client, board, queue: queue.into_iter(), waiting: HashMap::new() }
+        Self { client, board, batch, queue: queue.into_iter(), waiting: HashMap::new() }
     }
 
     /// Sends all payments, and returns when every call is answered.
     pub async fn run(mut self) {
         let mut in_flight = FuturesUnordered::new();
-        let alarm = alarm(self.queue.as_slice().iter().map(|(index, _)| self.due(*index)).collect());
+        let mut times: Vec<_> = self.queue.as_slice().iter().map(|(index, _)| self.due(*index)).collect();
+        times.dedup();
+        let alarm = alarm(times);
+        let per_request = if self.batch.is_some() { SENT_TRANSACTIONS_MAX } else { 1 };
         loop {
-            while let Some((index, params)) = self.next_due(in_flight.len()) {
-                in_flight.push(self.send(index, params));
+            while in_flight.len() < CALLS_IN_FLIGHT_MAX {
+                let due: Vec<_> = std::iter::from_fn(|| self.next_due()).take(per_request).collect();
+                if due.is_empty() {
+                    break;
+                }
+                in_flight.push(self.send(due));
             }
             let can_send = !self.queue.as_slice().is_empty() && in_flight.len() < CALLS_IN_FLIGHT_MAX;
             tokio::select! {
                 biased;
-                Some((index, result)) = in_flight.next() => {
-                    if let Some((child, params)) = self.answered(index, result) {
-                        in_flight.push(self.send(child, params));
+                Some(answers) = in_flight.next() => {
+                    let children: Vec<_> = answers.into_iter().filter_map(|answer| self.answered(answer)).collect();
+                    if !children.is_empty() {
+                        in_flight.push(self.send(children));
                     }
                 }
                 () = alarm.notified(), if can_send => {}
@@ -57,15 +83,15 @@ impl Sender {
         }
     }
 
+    /// Returns the time at which a payment is sent.
     fn due(&self, index: usize) -> Instant {
-        self.board.instant(self.board.plan.payments.get(index).map_or(0, |payment| payment.due_us))
+        let planned_us = self.board.plan.payments.get(index).map_or(0, |payment| payment.due_us);
+        let interval_us = self.batch.and_then(|interval| u64::try_from(interval.as_micros()).ok());
+        self.board.instant(planned_us.next_multiple_of(interval_us.unwrap_or(1)))
     }
 
     /// Returns the next payment that is due and ready to send.
-    fn next_due(&mut self, in_flight: usize) -> Option<(usize, Params)> {
-        if in_flight >= CALLS_IN_FLIGHT_MAX {
-            return None;
-        }
+    fn next_due(&mut self) -> Option<Unsent> {
         let now = Instant::now();
         loop {
             let next = self.queue.as_slice().first().map(|(index, _)| *index)?;
@@ -106,23 +132,30 @@ impl Sender {
         }
     }
 
-    fn send(
-        &self,
-        index: usize,
-        params: Params,
-    ) -> impl Future<Output = (usize, Result<IgnoredAny, CallError>)> + use<> {
-        let client = self.client.clone();
-        if let Some(record) = self.board.records.get(index) {
-            record.sent.set(self.board.now_us());
+    fn send(&self, payments: Vec<Unsent>) -> impl Future<Output = Vec<Answer>> + use<> {
+        let (client, is_batch) = (self.client.clone(), self.batch.is_some());
+        let now_us = self.board.now_us();
+        for record in payments.iter().filter_map(|(index, _)| self.board.records.get(*index)) {
+            record.sent.set(now_us);
         }
-        async move { (index, client.call_prepared("sendrawtransaction", params).await) }
+        async move {
+            if is_batch {
+                return send_batch(&client, payments).await;
+            }
+            let mut answers = Vec::with_capacity(payments.len());
+            for (index, params) in payments {
+                let answer: Result<IgnoredAny, _> = client.call_prepared("sendrawtransaction", params).await;
+                answers.push((index, answer.map(drop)));
+            }
+            answers
+        }
     }
 
     /// Records a response, and returns any payment that was waiting for it.
-    fn answered(&mut self, index: usize, result: Result<IgnoredAny, CallError>) -> Option<(usize, Params)> {
+    fn answered(&mut self, (index, result): Answer) -> Option<Unsent> {
         let record = self.board.records.get(index)?;
         match result {
-            Ok(_) => record.accepted.set(self.board.now_us()),
+            Ok(()) => record.accepted.set(self.board.now_us()),
             // Set once only: each payment is sent once.
             Err(CallError::Refused { reason, .. }) => drop(record.refusal.set(reason)),
             Err(error) => drop(record.failure.set(error)),
@@ -138,6 +171,34 @@ impl Sender {
             child = next;
         }
         None
+    }
+}
+
+/// Sends payments in one request. If that fails as a whole, each payment gets its error.
+async fn send_batch(client: &NodeClient, payments: Vec<Unsent>) -> Vec<Answer> {
+    const METHOD: &str = "sendrawtransactions";
+    let malformed = |why: String| CallError::Answer { method: METHOD, why };
+    let call = async {
+        let params = Params::list_of(payments.iter().map(|(_, params)| params));
+        let params = params.map_err(|error| malformed(error.to_string()))?;
+        let submissions: Vec<Submission> = client.call_prepared(METHOD, params).await?;
+        if submissions.len() != payments.len() {
+            return Err(malformed(format!("it has {} results for {} payments", submissions.len(), payments.len())));
+        }
+        Ok(submissions)
+    };
+    let result = |submission| match submission {
+        Submission::Accepted(_) => Ok(()),
+        Submission::Refused(refused) => {
+            let reason = refused.error.data.get("reason").and_then(|reason| reason.as_str()).unwrap_or_default();
+            Err(CallError::Refused { reason: reason.to_owned(), message: refused.error.message })
+        }
+        other => Err(malformed(format!("{other:?} is unknown"))),
+    };
+    let indexes = payments.iter().map(|(index, _)| *index);
+    match call.await {
+        Ok(submissions) => indexes.zip(submissions.into_iter().map(result)).collect(),
+        Err(error) => indexes.map(|index| (index, Err(error.clone()))).collect(),
     }
 }
 
