@@ -10,17 +10,23 @@ use super::seen::{SeenVotes, VoteName};
 use super::{Admission, DriverInput, Job, SourcePeer};
 use crate::network::{Command, GossipId, Permit};
 use crate::view::{SubmitError, View};
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Instant;
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::codec::{encode, encoded_len};
 use timecoin_protocol::engine::{GossipTag, Input, Offence, RequestId, Source, Status, Verdict};
 use timecoin_protocol::hash::GenesisHash;
-use timecoin_protocol::keys::{PublicKey, SignatureCache, SignatureCheck, Signed, Verified, verify_all, verify_batch};
+use timecoin_protocol::keys::{KeyCache, PublicKey, SignatureCache, SignatureCheck, Signed, Verified, verify_batch};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Epoch, Round};
 use timecoin_protocol::wire::{Announcement, Response, Vote};
 use tokio::sync::mpsc;
+
+thread_local! {
+    /// The keys that this thread has seen. A shared cache would need a lock for each signature.
+    static KEYS: RefCell<KeyCache> = RefCell::default();
+}
 
 /// Shared state and output channels of the verifiers.
 #[derive(Debug)]
@@ -191,7 +197,8 @@ impl BatchVerifier<'_> {
         self.outputs.view.work.signature_batches.inc();
         let (senders, groups): (Vec<_>, Vec<_>) =
             messages.into_iter().map(|(reply_to, message)| (reply_to, vec![message])).unzip();
-        let verified = verify_all(groups, &self.outputs.view.genesis_hash, self, &mut rand::rng());
+        let genesis = &self.outputs.view.genesis_hash;
+        let verified = KEYS.with_borrow_mut(|keys| keys.verify_all(groups, genesis, self, &mut rand::rng()));
         for (reply_to, group) in senders.into_iter().zip(verified) {
             match group.and_then(|mut group| group.pop()) {
                 Some(message) => self.deliver(reply_to, message),

@@ -1,6 +1,6 @@
 //! Signature verification, with identical results for single and batch checks (`SPEC.md` K-2…K-4).
 
-use super::{PublicKey, Signature};
+use super::{KeyCache, PublicKey, Signature};
 use alloc::vec;
 use alloc::vec::Vec;
 use rand_core::CryptoRng;
@@ -27,14 +27,24 @@ pub fn verify(check: &SignatureCheck) -> bool {
 /// each (K-3). `rng` must be unpredictable to the signers.
 #[must_use]
 pub fn verify_batch(checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool {
-    if checks.len() < BATCH_MIN { checks.iter().all(verify) } else { batch_holds(checks, rng) }
+    KeyCache::default().verify_batch(checks, rng)
 }
 
 /// Returns, for each group, whether all its signatures are valid. Checks all groups as one batch,
 /// and in parts if that fails. Never searches a group for the bad signature (K-4).
 #[must_use]
 pub fn verify_groups(groups: &[&[SignatureCheck]], rng: &mut impl CryptoRng) -> Vec<bool> {
-    sift(groups, |part| verify_batch(&part.concat(), rng))
+    KeyCache::default().verify_groups(groups, rng)
+}
+
+impl KeyCache {
+    fn verify_batch(&mut self, checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool {
+        if checks.len() < BATCH_MIN { checks.iter().all(verify) } else { self.batch_holds(checks, rng) }
+    }
+
+    pub(super) fn verify_groups(&mut self, groups: &[&[SignatureCheck]], rng: &mut impl CryptoRng) -> Vec<bool> {
+        sift(groups, |part| self.verify_batch(&part.concat(), rng))
+    }
 }
 
 /// Finds the bad groups with few calls of `holds`. A forgery costs single checks only within its
@@ -62,16 +72,6 @@ const FAILED_PARTS_MAX: usize = 2;
 
 /// Below this many signatures a batch is no faster than single checks.
 const BATCH_MIN: usize = 2;
-
-/// Checks the batch equation (K-3): a random combination of the single equations.
-fn batch_holds(checks: &[SignatureCheck], rng: &mut impl CryptoRng) -> bool {
-    let mut batch = ed25519_zebra::batch::Verifier::new();
-    for check in checks {
-        let signature = ed25519_zebra::Signature::from(check.signature.0);
-        batch.queue((ed25519_zebra::VerificationKeyBytes::from(check.key.0), signature, &check.digest));
-    }
-    batch.verify(rng).is_ok()
-}
 
 #[cfg(test)]
 mod tests {

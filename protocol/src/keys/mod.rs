@@ -1,13 +1,15 @@
 //! Keys, signing and signature verification (`SPEC.md` K-1…K-4).
 //!
-//! Signing follows RFC 8032 (ed25519-dalek). Verification follows ZIP-215 (ed25519-zebra), the only
+//! Signing follows RFC 8032 (ed25519-dalek). Verification follows ZIP-215 (ed25519-zebra, and `batch.rs`), the only
 //! rules under which single and batch checks are known to agree on every input. The checks of
 //! ed25519-dalek are not used: they disagree on small-order and mixed-order points, so one crafted
 //! signature could split the network.
 
+mod batch;
 mod check;
 mod verified;
 
+pub use batch::KeyCache;
 pub use check::{SignatureCheck, verify, verify_batch, verify_groups};
 pub use verified::{NoCache, SignatureCache, Signed, Verified, verify_all};
 

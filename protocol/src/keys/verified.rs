@@ -1,6 +1,6 @@
 //! A wrapper type for values whose signatures are verified (`SPEC.md` K-2).
 
-use super::{SignatureCheck, verify_groups};
+use super::{KeyCache, SignatureCheck};
 use crate::hash::GenesisHash;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -74,23 +74,36 @@ pub fn verify_all<T: Signed>(
     cache: &impl SignatureCache,
     rng: &mut impl CryptoRng,
 ) -> Vec<Option<Vec<Verified<T>>>> {
-    let unknown = |group: &Vec<T>| {
-        let mut checks = Vec::new();
-        group.iter().for_each(|item| item.signature_checks(genesis, &mut checks));
-        checks.retain(|check| !cache.contains(check));
-        checks
-    };
-    let checks: Vec<Vec<SignatureCheck>> = groups.iter().map(unknown).collect();
-    let verdicts = verify_groups(&checks.iter().map(Vec::as_slice).collect::<Vec<_>>(), rng);
-    let validated = groups.into_iter().zip(checks).zip(verdicts);
-    validated
-        .map(|((group, checks), holds)| {
-            holds.then(|| {
-                checks.iter().for_each(|check| cache.insert(check));
-                group.into_iter().map(Verified).collect()
+    KeyCache::default().verify_all(groups, genesis, cache, rng)
+}
+
+impl KeyCache {
+    /// Like [`verify_all`], but faster for keys that earlier calls have seen.
+    pub fn verify_all<T: Signed>(
+        &mut self,
+        groups: Vec<Vec<T>>,
+        genesis: &GenesisHash,
+        cache: &impl SignatureCache,
+        rng: &mut impl CryptoRng,
+    ) -> Vec<Option<Vec<Verified<T>>>> {
+        let unknown = |group: &Vec<T>| {
+            let mut checks = Vec::new();
+            group.iter().for_each(|item| item.signature_checks(genesis, &mut checks));
+            checks.retain(|check| !cache.contains(check));
+            checks
+        };
+        let checks: Vec<Vec<SignatureCheck>> = groups.iter().map(unknown).collect();
+        let verdicts = self.verify_groups(&checks.iter().map(Vec::as_slice).collect::<Vec<_>>(), rng);
+        let validated = groups.into_iter().zip(checks).zip(verdicts);
+        validated
+            .map(|((group, checks), holds)| {
+                holds.then(|| {
+                    checks.iter().for_each(|check| cache.insert(check));
+                    group.into_iter().map(Verified).collect()
+                })
             })
-        })
-        .collect()
+            .collect()
+    }
 }
 
 #[cfg(test)]
