@@ -105,6 +105,11 @@ impl Turn {
         self.effects.push(effect);
     }
 
+    /// Makes room for the effects of a block, which a growing list would copy several times.
+    pub(crate) fn reserve_effects(&mut self, count: usize) {
+        self.effects.reserve(count);
+    }
+
     /// Unwraps the result of a storage read, remembering any failure.
     pub(crate) fn note<T>(&mut self, read: Result<T, Unavailable>) -> Option<T> {
         self.has_failed |= read.is_err();

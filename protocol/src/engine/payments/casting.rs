@@ -204,6 +204,7 @@ impl Payments {
             let mut votes = Phase::Prepare.votes(&self.outgoing.prepare.take(cx));
             votes.retain(|(_, txid)| self.pool.contains(txid));
             let queued = self.outgoing.commit.take(cx);
+            self.pool.prefetch_claims(queued.iter().copied());
             // Commit votes are checked only now, since a promise may have been made while they were queued.
             let payments: Vec<_> = queued.into_iter().filter_map(|txid| self.claim_commit(txid)).collect();
             votes.extend(payments.iter().map(|(txid, _)| (Phase::Commit, *txid)));

@@ -118,6 +118,7 @@ impl Payments {
             self.close_poll(at, cx);
         }
         let mut contested = Vec::new();
+        self.pool.prefetch_due(now);
         while let Some(txid) = self.take_affordable(cx).or_else(|| self.pool.take_due(now)) {
             let is_due = |entry: &&Entry| entry.stage == Stage::Open && !entry.is_polled;
             let Some(entry) = self.pool.get(&txid).filter(is_due) else { continue };

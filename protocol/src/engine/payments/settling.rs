@@ -1,5 +1,6 @@
 //! Applies blocks and the ends of epochs to the pool (`SPEC.md` B-14, E-7).
 
+use super::pool::PREFETCHED_MAX;
 use super::{Payments, Stage};
 use crate::engine::api::{Effect, Event, Fallback, Path, RejectReason, Status, Time};
 use crate::engine::context::StepContext;
@@ -14,7 +15,11 @@ use core::mem::take;
 impl Payments {
     /// Settles the transactions of the block that has just become the tip.
     pub fn on_block(&mut self, transactions: &[Transaction], cx: &mut StepContext<'_>) {
-        transactions.iter().for_each(|transaction| self.settle(transaction, cx));
+        cx.turn.reserve_effects(transactions.len());
+        for part in transactions.chunks(PREFETCHED_MAX) {
+            self.pool.prefetch_claims(part.iter().map(Transaction::txid));
+            part.iter().for_each(|transaction| self.settle(transaction, cx));
+        }
         self.pool.end_height();
         // The epoch must change before any vote is counted again.
         let ahead = if cx.chain.state.epoch == self.epoch { Vec::new() } else { self.change_epoch(cx) };

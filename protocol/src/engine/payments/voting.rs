@@ -133,6 +133,7 @@ impl Payments {
     pub(super) fn count_batch(&mut self, batch: &Arc<VoteBatch>, cx: &mut StepContext<'_>) -> bool {
         let Some(voter) = self.validators.index_of(&batch.voter) else { return false };
         let mut is_new = false;
+        self.pool.prefetch_tallies(&batch.votes);
         for (phase, txid) in &batch.votes {
             if self.pool.tally(txid).is_none() {
                 // A late vote for a payment that a block has would start a useless tally, which could push out

@@ -25,16 +25,18 @@
 //!
 //! This file handles admitted payments (`SPEC.md` P-1 to P-6), [`claims`] our locks, Commit votes
 //! and promises, [`outside`] the bounded memory of payments that are not admitted, and [`usage`] the
-//! limits of all these.
+//! limits of all these. [`prefetch`] only makes work on many payments faster.
 
 mod claims;
 mod outside;
+mod prefetch;
 mod rows;
 mod table;
 #[cfg(test)]
 mod tests;
 mod usage;
 
+pub(in crate::engine) use prefetch::PREFETCHED_MAX;
 pub(in crate::engine) use rows::{Entry, Stage, Worth};
 pub(super) use usage::Size;
 
@@ -86,11 +88,9 @@ struct Totals {
 }
 
 impl Totals {
-    /// Adds an entry if `is_added`, and subtracts it otherwise.
+    /// Adds an entry if `is_added`, and subtracts it otherwise. Its size never changes, and is counted apart.
     fn count(&mut self, entry: &Entry, is_added: bool) {
         let apply = |total: &mut usize, amount| *total = if is_added { *total + amount } else { *total - amount };
-        apply(&mut self.bytes, entry.transaction.encoded_len());
-        apply(&mut self.inputs, entry.transaction.body.inputs.len());
         apply(&mut self.finals, usize::from(entry.stage == Stage::Final));
         if entry.stage >= Stage::Accepted {
             apply(&mut self.voted, 1);
@@ -255,6 +255,8 @@ impl Pool {
             self.edit(parent, |parent| parent.children.insert(txid));
         }
         self.totals.count(&entry, true);
+        self.totals.bytes += entry.transaction.encoded_len();
+        self.totals.inputs += entry.transaction.body.inputs.len();
         self.payments.update(&txid, |payment| {
             self.early_votes.remove(payment);
             payment.entry = Some(entry);
@@ -292,6 +294,8 @@ impl Pool {
         let entry = self.payments.update(txid, |payment| payment.entry.take())?;
         self.admitted.txids.remove(&entry.number);
         self.totals.count(&entry, false);
+        self.totals.bytes -= entry.transaction.encoded_len();
+        self.totals.inputs -= entry.transaction.body.inputs.len();
         for input in entry.transaction.body.outpoints() {
             self.coins.update(input, |coin| {
                 self.contested -= usize::from(coin.spenders.len() == 2);
@@ -314,6 +318,11 @@ impl Pool {
 
     pub fn next_due(&self) -> Option<Time> {
         self.due.first().map(|(at, _)| *at)
+    }
+
+    /// Loads the payments that are due, as [`prefetch`] describes.
+    pub fn prefetch_due(&self, now: Time) {
+        self.prefetch_claims(self.due.iter().take_while(|(at, _)| *at <= now).map(|(_, txid)| *txid));
     }
 
     pub fn take_due(&mut self, now: Time) -> Option<Txid> {
