@@ -7,8 +7,8 @@ use super::tables::{Rank, place_key};
 use super::totals::Total;
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use smallvec::SmallVec;
-use std::hash::BuildHasher;
-use std::sync::Arc;
+use std::hash::{BuildHasher, Hash};
+use std::sync::{Arc, LazyLock};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::{Commit, CommittedBlock};
 use timecoin_protocol::codec::append;
@@ -32,21 +32,32 @@ pub struct Changes {
     outputs: HashTable<u32>,
     /// The transactions, as positions for [`txid_at`].
     positions: HashTable<u32>,
-    hasher: DefaultHashBuilder,
+}
+
+/// Hashes a key for the tables of all blocks. With one hash, their probes are short, and wait for memory together.
+fn hash(key: &impl Hash) -> u64 {
+    static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
+    HASHER.hash_one(key)
+}
+
+/// Returns the first change that `blocks` make to an output: `Some(None)` if it is spent, and `None` if none touches it.
+pub fn first_change<'a>(blocks: impl Iterator<Item = &'a Changes>, outpoint: &OutPoint) -> Option<Option<Utxo>> {
+    let hash = hash(outpoint);
+    let mut found = blocks.filter_map(|changes| Some((changes, changes.find_hashed(hash, outpoint)?)));
+    found.next().map(|(changes, position)| changes.delta.created.get(position as usize).map(|(_, utxo)| *utxo))
 }
 
 impl Changes {
     pub fn new(delta: &Arc<BlockDelta>) -> Self {
-        let hasher = DefaultHashBuilder::default();
         let table = |count: usize, hash: &dyn Fn(&u32) -> u64| {
             let mut table = HashTable::with_capacity(count);
             (0..).take(count).for_each(|position| _ = table.insert_unique(hash(&position), position, hash));
             table
         };
         let outputs = delta.created.len() + delta.spent.len() + delta.ephemeral.len();
-        let outputs = table(outputs, &|position| hasher.hash_one(output_at(delta, *position).0));
-        let positions = table(delta.txids.len() + 1, &|position| hasher.hash_one(txid_at(delta, *position)));
-        Self { delta: Arc::clone(delta), outputs, positions, hasher }
+        let outputs = table(outputs, &|position| hash(&output_at(delta, *position).0));
+        let positions = table(delta.txids.len() + 1, &|position| hash(txid_at(delta, *position)));
+        Self { delta: Arc::clone(delta), outputs, positions }
     }
 
     pub fn height(&self) -> Height {
@@ -59,12 +70,15 @@ impl Changes {
 
     /// Returns `None` if this block did not touch the output, and `Some(None)` if it spent it.
     pub fn output(&self, outpoint: &OutPoint) -> Option<Option<Utxo>> {
-        Some(self.delta.created.get(self.find(outpoint)? as usize).map(|(_, utxo)| *utxo))
+        first_change([self].into_iter(), outpoint)
     }
 
     fn find(&self, outpoint: &OutPoint) -> Option<u32> {
-        let is_it = |position: &u32| output_at(&self.delta, *position).0 == *outpoint;
-        self.outputs.find(self.hasher.hash_one(outpoint), is_it).copied()
+        self.find_hashed(hash(outpoint), outpoint)
+    }
+
+    fn find_hashed(&self, hash: u64, outpoint: &OutPoint) -> Option<u32> {
+        self.outputs.find(hash, |position| output_at(&self.delta, *position).0 == *outpoint).copied()
     }
 
     /// Returns the created output at an index that this block's tables hold.
@@ -80,7 +94,7 @@ impl Changes {
 
     /// Returns the position of a transaction in this block.
     pub fn position(&self, txid: &Txid) -> Option<u32> {
-        self.positions.find(self.hasher.hash_one(txid), |position| txid_at(&self.delta, *position) == txid).copied()
+        self.positions.find(hash(txid), |position| txid_at(&self.delta, *position) == txid).copied()
     }
 
     /// Returns the number of rows that this block adds to a checkpoint.
@@ -132,7 +146,7 @@ pub struct Layer {
 impl Layer {
     /// Builds the layer from a block and its `changes`.
     pub fn new(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
-        let mut owners: HashMap<Owner, OwnerChanges> = HashMap::with_capacity(changes.delta.created.len());
+        let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
         for (index, (_, utxo)) in (0_u32..).zip(&changes.delta.created) {
             let owner = owners.entry(*utxo.output.lock.owner()).or_default();
             owner.created.push(index);
@@ -163,7 +177,7 @@ impl Layer {
             }
         }
         for owner in owners.values_mut() {
-            owner.created.sort_unstable_by_key(|index| changes.rank(*index));
+            owner.created.sort_by_cached_key(|index| changes.rank(*index));
         }
         Self { changes, owners, memo_keys: memos::keys_of(&block.block), summaries, commit: block.commit.clone() }
     }

@@ -90,7 +90,7 @@ impl UtxoSet for FrozenLedger {
 
 /// Returns the last change that `blocks` make to an output.
 fn latest(blocks: &[Arc<Changes>], outpoint: &OutPoint) -> Option<Option<Utxo>> {
-    blocks.iter().rev().find_map(|changes| changes.output(outpoint))
+    layer::first_change(blocks.iter().rev().map(Arc::as_ref), outpoint)
 }
 
 /// Removes the published blocks from the front of `pending`. The writer publishes more meanwhile, and

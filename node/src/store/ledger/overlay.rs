@@ -5,7 +5,7 @@
 
 use super::base::{Base, StoredEpoch};
 use super::checkpoint::{Net, net_changes};
-use super::layer::{Layer, OwnerChanges};
+use super::layer::{Layer, OwnerChanges, first_change};
 use super::summaries::Summary;
 use super::tables::{Rank, decode, memo_key, place_key, place_of_key};
 use crate::bounds::{LAYERS_MAX, ROWS_MAX};
@@ -113,7 +113,7 @@ impl Overlay {
     }
 
     pub fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, redb::Error> {
-        match self.newest_first().find_map(|layer| layer.changes().output(outpoint)) {
+        match first_change(self.newest_first().map(|layer| layer.changes()), outpoint) {
             Some(output) => Ok(output),
             None => self.base.utxo(outpoint),
         }
