@@ -246,7 +246,7 @@ pub const DRIVER_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Maximum size of the transactions queued for the driver, in bytes. One input always fits.
 pub const DRIVER_BULK_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Maximum size of the new transactions in one turn, in bytes. One input always fits.
-pub const TURN_BULK_BYTES_MAX: usize = 64 * 1024;
+pub const TURN_BULK_BYTES_MAX: usize = 128 * 1024;
 /// Number of outputs per database read when summing a balance.
 pub(crate) const BALANCE_PAGE_OUTPUTS: usize = 1_000;
 /// Maximum number of RPC calls queued for the driver. Further calls get "busy".

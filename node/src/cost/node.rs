@@ -45,7 +45,7 @@ const SUBSCRIBED_MAX: usize = 256;
 
 /// The parts of a node that its stages share.
 pub(crate) struct Parts {
-    intake: Arc<Intake>,
+    pub intake: Arc<Intake>,
     verifier: VerifierOutputs,
     home: tempfile::TempDir,
 }

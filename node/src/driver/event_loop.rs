@@ -17,6 +17,7 @@ use crate::sync::PeerHeights;
 use crate::verify::{DriverInput, Job};
 use crate::view::{Hearing, Question, View, ready_rules};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender, SyncSender};
 use std::time::{Duration, Instant};
 use timecoin_protocol::block::BlockVote;
@@ -94,7 +95,9 @@ impl<'a> EventLoop<'a> {
             let items = if has_ordered { links.batches.recv().ok() } else { self.inbox.take(until) };
             let Some(items) = items else { return Ok(()) };
             // The next batch is ordered before this turn runs, so that verifying and deciding overlap.
-            has_ordered = self.order_batch(&links, self.pace.pause());
+            let pause = self.pace.pause();
+            has_ordered = self.order_batch(&links, pause);
+            self.view.is_pacing.store(pause.is_some(), Ordering::Relaxed);
             let (begin, cpu_before) = (Instant::now(), thread_cpu_time());
             self.turn(items, &links)?;
             self.view.work.turns.observe(begin.elapsed().as_secs_f64());

@@ -5,7 +5,7 @@
 use super::blocks::BlockServer;
 use super::recovery_quota::RecoveryQuota;
 use super::tags::{PeerTags, Waiting, request};
-use crate::bounds::LONE_BYTES_MAX;
+use crate::bounds::{LONE_BYTES_MAX, TURN_BULK_BYTES_MAX};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, InboundId, OutboundId, RequestKind};
 use crate::sync::SnapshotRequests;
@@ -14,6 +14,7 @@ use crate::verify::{DriverInput, Job, SourcePeer};
 use crate::view::{Call, SubmitError, View};
 use libp2p::PeerId;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 use timecoin_protocol::engine::{Input, Offence, RequestId, Verdict};
 use timecoin_protocol::keys::Verified;
@@ -109,11 +110,14 @@ impl Intake {
     }
 
     /// Queues a message for verification. Small ones are checked in one batch per turn, which
-    /// costs less than waking verifiers. Large ones and any excess go to the verifiers.
+    /// costs less than waking verifiers. Large ones and any excess go to the verifiers, who work in parallel.
     fn verify(&self, job: Job) -> Result<(), Box<Job>> {
         let (lane, bytes) = (job.lane(), job.bytes());
         let is_of_payments = matches!(job, Job::Votes { .. } | Job::Gossip { topic: Topic::Transactions, .. });
-        if bytes > if is_of_payments { DRIVER_VERIFY_BYTES_MAX } else { LONE_BYTES_MAX } {
+        // Without a free core, verifiers would only split a turn's batch, and a signature costs more in a small one.
+        let lacks_cores = self.view.is_pacing.load(Ordering::Relaxed);
+        let budget = if lacks_cores { TURN_BULK_BYTES_MAX } else { DRIVER_VERIFY_BYTES_MAX };
+        if bytes > if is_of_payments { budget } else { LONE_BYTES_MAX } {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
         // Messages that peers wait to have relayed must not wait for a turn (N-36).
@@ -122,7 +126,7 @@ impl Intake {
         let queued = if is_relayed {
             self.driver.hand_over(lane, input, bytes)
         } else {
-            self.driver.push_within(lane, input, bytes.max(DRIVER_VERIFY_BYTES_MIN), DRIVER_VERIFY_BYTES_MAX)
+            self.driver.push_within(lane, input, bytes.max(DRIVER_VERIFY_BYTES_MIN), budget)
         };
         match queued {
             Err(DriverInput::Job(job)) => self.jobs.try_push(lane, *job, bytes).map_err(Box::new),
@@ -218,5 +222,34 @@ impl Intake {
         if self.commands.try_send(command).is_err() {
             self.view.overload.commands.count();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cost::{load, node::Parts};
+    use timecoin_testkit::key;
+    use tokio::sync::oneshot;
+
+    /// Submits a burst of payments, and returns how many bytes of them wait for the driver and for the verifiers.
+    fn routed(payments: usize, is_pacing: bool) -> (usize, usize) {
+        let (genesis, payments) = load(&[key(1, 0)], payments);
+        let (parts, _owned) = Parts::open(&Arc::new(genesis), None);
+        let intake = &parts.intake;
+        intake.view.is_pacing.store(is_pacing, Ordering::Relaxed);
+        for payment in payments {
+            intake.call(Call::Submit(payment, oneshot::channel().0));
+        }
+        (intake.driver.bytes(Lane::Bulk), intake.jobs.bytes(Lane::Bulk))
+    }
+
+    #[test]
+    fn a_burst_goes_to_the_verifiers_while_a_core_is_free_and_otherwise_stays_one_batch_up_to_a_turn() {
+        let (to_driver, to_verifiers) = routed(300, false);
+        assert!(to_driver <= DRIVER_VERIFY_BYTES_MAX && to_verifiers > to_driver);
+        assert_eq!(routed(300, true), (to_driver + to_verifiers, 0));
+        let (to_driver, to_verifiers) = routed(800, true);
+        assert!(to_driver <= TURN_BULK_BYTES_MAX && to_verifiers > 0);
     }
 }

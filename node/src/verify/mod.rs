@@ -30,7 +30,8 @@
 //! There is one worker for each core, up to eight, and one more that takes only consensus messages. Those
 //! messages also have their own lane in each queue ([`lanes`]), so a flood of transactions delays only
 //! transactions. Workers wait when the driver's queue is full. Small messages skip the workers: the driver runs the
-//! same code (`batch.rs`) on them, since waking a worker would cost more than the check.
+//! same code (`batch.rs`) on them, since waking a worker would cost more than the check. While no core is free, a
+//! whole turn's payments skip them too, since one large batch costs less than several small ones.
 //!
 //! # Invariants
 //!

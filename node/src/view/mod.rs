@@ -162,6 +162,8 @@ pub struct View {
     pub(crate) restored: DashSet<Txid>,
     /// Prepare and Commit votes for payments that this validator signed.
     pub payment_votes: Counter,
+    /// Whether the driver spaces its turns, because the machine lacks processor time.
+    pub(crate) is_pacing: AtomicBool,
     /// Median height claimed by peers; 0 until one has answered.
     pub peers_height: AtomicU64,
 
@@ -293,6 +295,7 @@ impl View {
             started_at,
             synced: AtomicBool::new(false),
             clock_ahead_ms: AtomicI64::new(0),
+            is_pacing: AtomicBool::new(false),
             peers_height: AtomicU64::new(0),
             payment_votes: Counter::default(),
             overload: Overload::default(),
