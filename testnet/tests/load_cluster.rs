@@ -58,6 +58,19 @@ fn connected_validators_forward_no_payments_n_43() {
 }
 
 #[test]
+fn batches_carry_chains_and_double_spends_as_single_requests_do() {
+    let _turn = timecoin_harness::heavy();
+    let report = load("--nodes=2 --rate=300 --seconds=3 --batch-ms=50 --chains=0.3 --double-spends=0.02");
+    let (counts, pairs) = (&report["counts"], &report["double_spends"]);
+    let count = |value: &serde_json::Value| value.as_u64().unwrap();
+    assert!(count(&counts["chained"]) > 0 && count(&pairs["pairs"]) > 0, "{counts} {pairs}");
+    assert_eq!(count(&counts["committed"]), count(&counts["sent"]) - count(&pairs["pairs"]), "{counts} {pairs}");
+    assert_eq!(pairs["settled"], pairs["pairs"]);
+    // Finality counts from a payment's arrival, so it includes half a batch's time on average.
+    assert!(report["latencies"]["finality"]["p50_ms"].as_f64() > Some(20.0), "{}", report["latencies"]);
+}
+
+#[test]
 fn each_payment_of_a_flood_is_committed_or_refused_as_busy_p_8() {
     let _turn = timecoin_harness::heavy();
     let report = load("--rate=6000 --seconds=3");
@@ -114,6 +127,7 @@ fn a_wrong_command_line_ends_with_code_2() {
     for line in [
         &["load", "--rate", "0"][..],
         &["load", "--double-spends", "2"],
+        &["load", "--batch-ms", "0"],
         &["load", "--endpoints", "/nowhere/endpoints.json"],
         &["load", "--rate", "5000", "--seconds", "3600"],
         &["up", "--nodes", "0"],
