@@ -1,4 +1,4 @@
-"""Writes the documents of a release: the manual as Markdown and as a searchable book, the licences and the notices.
+"""Writes the documents of a release: the manual as Markdown and as a searchable book, the licences and the signers.
 
     python3 node/packaging/manual.py NEW_DIRECTORY
 
@@ -113,6 +113,9 @@ def main() -> None:
     render(output, summary)
     for file in [ROOT / "LICENSE-MIT", ROOT / "LICENSE-APACHE", HERE / "NOTICES.txt"]:
         shutil.copyfile(file, output / file.name)
+    (output / "signers").mkdir()
+    for signer in (HERE / "signers").glob("*.py"):
+        Path(shutil.copyfile(signer, output / "signers" / signer.name)).chmod(0o755)
 
 
 if __name__ == "__main__":

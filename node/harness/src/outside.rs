@@ -124,7 +124,9 @@ fn debian_package(program: &str) -> &str {
         "script" => "bsdutils",
         "nsenter" | "setpriv" => "util-linux",
         "sha256sum" => "coreutils",
-        "ssh-keygen" => "openssh-client",
+        "pkcs11-tool" => "opensc",
+        "softhsm2-util" => "softhsm2",
+        "ssh-add" | "ssh-agent" | "ssh-keygen" => "openssh-client",
         "zbarimg" => "zbar-tools",
         same => same,
     }

@@ -11,6 +11,9 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::{Lock, Transaction};
 
+/// Number of bytes of transactions from which an `--unsigned` file ends. In hexadecimal they fit a text file.
+pub(super) const DRAFT_BYTES_MAX: usize = 7 << 20;
+
 /// A file that a draft may be written to.
 pub struct DraftFile<'a>(pub &'a Path);
 
@@ -66,7 +69,7 @@ impl<'a> DraftFile<'a> {
                 |key: &PublicKey| draft.transactions().iter().any(|transaction| is_bonded(transaction, key));
             let (validators, owners): (Vec<&PublicKey>, Vec<_>) = missing.iter().partition(|key| is_validator(key));
             let mut steps = Vec::from_iter(
-                owners.first().map(|_| format!("`time-cli sign {file}` where the wallet's keystore is")),
+                owners.first().map(|_| format!("`time-cli sign {file}` where the wallet's keystore or --signer is")),
             );
             steps.extend(
                 validators

@@ -13,13 +13,16 @@ use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed
 use crate::exit::Exit;
 use crate::platform::lock_directory;
 use crate::system::System;
+use crate::text::read_bytes;
 use crate::wallet::{
-    ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, path_text, replace_private,
+    ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, parse_public_key, path_text,
+    replace_private,
 };
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
+use std::fs::File;
 use std::path::{Path, PathBuf};
-use timecoin_protocol::address::{NetworkKind, Owner};
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::keys::SecretKey;
 
 /// Default number of keys in a watch-only wallet beyond those in use.
@@ -30,7 +33,7 @@ const SPARE_KEYS: usize = 1_000;
 pub enum WalletCommand {
     /// Create a wallet and show its recovery phrase once.
     Create(NewArgs),
-    /// Make a wallet from a recovery phrase: typed at the terminal, or read from a file.
+    /// Make a wallet from a recovery phrase, or a watch-only one from a public key.
     Import(ImportArgs),
     /// Show the wallet's details, or its recovery phrase with --phrase.
     Show(ShowArgs),
@@ -83,6 +86,10 @@ pub struct ImportArgs {
     /// Initial number of addresses.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     addresses: u16,
+    /// File with an Ed25519 public key, as PEM, an OpenSSH line or hexadecimal, instead of a phrase. With --signer,
+    /// the command checks that the signer holds the key.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["phrase_file", "addresses"])]
+    public_key: Option<PathBuf>,
 }
 
 /// Arguments of `wallet show`.
@@ -114,6 +121,9 @@ impl WalletCommand {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         match self {
             Self::Create(args) => create(args, source, output).await,
+            Self::Import(ImportArgs { new, public_key: Some(file), .. }) => {
+                import_public_key(file, new.network.into(), source, output).await
+            }
             Self::Import(args) => import(args, source, output),
             Self::Show(args) => show(args, source, output),
             Self::Addresses => addresses(source, output),
@@ -183,6 +193,32 @@ fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Ex
     Ok(Exit::Ok)
 }
 
+async fn import_public_key(
+    key_file: &Path,
+    network: NetworkKind,
+    source: &WalletSource,
+    output: Output,
+) -> Result<Exit, Error> {
+    let file = source.file()?;
+    refuse_existing(&file)?;
+    let bytes = File::open(key_file).and_then(read_bytes).map_err(Error::io("read", key_file))?;
+    let key = parse_public_key(&bytes).map_err(|error| Error::input(format!("{}: {error}", key_file.display())))?;
+    let signer = source.signer(output);
+    if let Some(signer) = &signer {
+        output.detail("the signer signs random bytes, which pay nothing, to show that it holds the key");
+        signer.ask(&rand::random(), &[key]).await?;
+    }
+    create_private(&file, format!("{}\n", WatchOnly::new(network, vec![key], 1)).as_bytes())?;
+    let address = address_text(&Owner::from(&key), network);
+    output.result(&json!({"keystore": file, "network": network, "addresses": [address]}), || {
+        format!("{} {}\naddress: {address}", styled(GOOD, "watch-only wallet:"), file.display())
+    });
+    if signer.is_none() {
+        output.warn("nothing has shown that anybody can sign for this key; pay a small sum in and out first");
+    }
+    Ok(Exit::Ok)
+}
+
 fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let (file, keystore) = (source.file()?, source.read()?);
     let words = match args.phrase {
@@ -197,11 +233,14 @@ fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, 
     if let (Some(words), Some(fields)) = (&words, value.as_object_mut()) {
         fields.insert("mnemonic".to_owned(), json!(**words));
     }
+    // A watch-only wallet of one key may be that of a device.
+    let is_lone_key = matches!(&keystore, WalletFile::WatchOnly(wallet) if wallet.keys.len() == 1);
+    let derivation = if is_lone_key { String::new() } else { format!(", derived by SLIP-0010 from {path} on") };
     output.result(&value, || {
         let mut lines = vec![
             format!("keystore   {}{}", file.display(), if is_watch_only { " (watch-only)" } else { "" }),
             format!("network    {}", json!(keystore.network()).as_str().unwrap_or_default()),
-            format!("addresses  {count}, derived by SLIP-0010 from {path} on"),
+            format!("addresses  {count}{derivation}"),
         ];
         lines.extend(words.as_ref().map(|words| format!("phrase     {}", **words)));
         lines.join("\n")

@@ -23,10 +23,12 @@ mod row_files;
 mod search;
 mod send;
 mod send_many;
+mod signer;
 mod source;
 mod state;
 mod stop_list;
 mod succession;
+mod summary;
 mod terminal;
 // Public only for `timed`.
 #[doc(hidden)]
@@ -197,7 +199,7 @@ async fn dispatch(line: TimeCli, output: Output) -> Result<ExitCode, Error> {
         Command::Status(args) => return args.run(&node, &wallet, output).await,
         Command::Unfinished => unfinished::list(&node, &wallet, output).await,
         Command::Cancel(args) => Box::pin(args.run(&node, &wallet, output)).await,
-        Command::Sign(args) => args.run(&node, &wallet, output),
+        Command::Sign(args) => args.run(&node, &wallet, output).await,
         Command::Submit(args) => args.run(&node, &wallet, output).await,
         Command::Pay(args) => args.run(&node, &wallet, output).await,
         Command::Request(args) => args.run(&node, &wallet, output).await,

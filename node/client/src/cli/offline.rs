@@ -4,30 +4,28 @@ use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
 use super::draft_file::{DraftFile, is_bonded, read_draft, txids};
 use super::give_up::pays_order;
 use super::node_args::NodeArgs;
-use super::output::{Output, table};
+use super::output::Output;
 use super::parts;
 use super::paying::{Printer, amount};
 use super::source::WalletSource;
+use super::summary::{summary, sums};
 use super::terminal::{confirm, unconfirmed};
 use super::wallet_file::owners_of;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
-use crate::history::{date, memo_text, payers};
+use crate::history::{date, payers};
 use crate::host::Host;
 use crate::journal::Author;
 use crate::payroll::{ListFiles, Progress};
 use crate::system::System;
-use crate::text::printable;
-use crate::wallet::{ACCOUNT, Draft, check_fee, fee_limit, format_time};
+use crate::wallet::{ACCOUNT, Draft, check_fee, fee_limit};
 use crate::{Chain, Error, Wallet};
 use clap::Args;
-use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_protocol::address::{Owner, address_text};
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
-use timecoin_protocol::transaction::{Lock, Output as Payee, Transaction, TransactionBody};
 
 /// Shows the deadline of a draft's request. Fails after it, unless `is_forced`.
 fn check_deadline(draft: &Draft, is_forced: bool, output: Output) -> Result<(), Error> {
@@ -68,7 +66,7 @@ pub struct SignArgs {
 }
 
 impl SignArgs {
-    pub fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+    pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let mut draft = read_draft(&self.file)?;
         let file = DraftFile::new(self.output.as_ref().unwrap_or(&self.file))?;
         if let Some(expected) = node.named_network()?.0.filter(|expected| *expected != draft.genesis()) {
@@ -82,28 +80,41 @@ impl SignArgs {
             )));
         }
         check_deadline(&draft, self.force, output)?;
-        let keys = self.keys(&draft, source)?;
-        let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
-        let signers = || draft.transactions().iter().flat_map(|transaction| &transaction.body.signers);
-        if !signers().any(|signer| keys.iter().any(|key| key.public() == *signer)) {
-            return Err(Error::input(
-                "this wallet has none of the keys that the payment needs; choose another --keystore",
-            ));
+        match (source.signer(output), &self.validator_key) {
+            (Some(_), Some(_)) => return Err(Error::input("sign with --signer and with --validator-key in turn")),
+            (Some(signer), None) => {
+                let own: Vec<Owner> = draft.transactions().iter().flat_map(|one| payers(&one.body)).collect();
+                self.approve(&draft, &own, output)?;
+                signer.sign_for_payers(&mut draft).await?;
+            }
+            (None, _) => {
+                let keys = self.keys(&draft, source)?;
+                let mut signers = draft.transactions().iter().flat_map(|transaction| &transaction.body.signers);
+                if !signers.any(|signer| keys.iter().any(|key| key.public() == *signer)) {
+                    return Err(Error::input(
+                        "this wallet has none of the keys that the payment needs; choose another --keystore",
+                    ));
+                }
+                let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
+                self.approve(&draft, &own, output)?;
+                draft.sign(&keys);
+            }
         }
+        file.write(&draft, output).map(|()| Exit::Ok)
+    }
+
+    /// Shows a draft, and fails unless its fees are within the limit and the person agrees.
+    fn approve(&self, draft: &Draft, own: &[Owner], output: Output) -> Result<(), Error> {
         for transaction in draft.transactions() {
-            let (value, text) = summary(transaction, &draft, &own);
+            let (value, text) = summary(transaction, draft, own);
             output.announce(&value, &text);
             let limit = fee_limit(transaction.encoded_len(), transaction.body.new_outputs());
             check_fee(&transaction.body, self.max_fee.unwrap_or(limit))?;
         }
         if draft.transactions().len() > 1 && !own.is_empty() {
-            output.detail(&sums(&draft, &own));
+            output.detail(&sums(draft, own));
         }
-        if !self.yes && !confirm("Sign?") {
-            return Err(unconfirmed());
-        }
-        draft.sign(&keys);
-        file.write(&draft, output).map(|()| Exit::Ok)
+        if self.yes || confirm("Sign?") { Ok(()) } else { Err(unconfirmed()) }
     }
 
     /// Returns the validator key, or the wallet's keys as far as the draft may need them.
@@ -134,45 +145,6 @@ impl SignArgs {
         let mut needed = draft.transactions().iter().flat_map(|transaction| payers(&transaction.body));
         Ok(if needed.all(|payer| owners.contains(&payer)) { near } else { first(ADDRESSES_MAX) })
     }
-}
-
-/// Describes a transaction to its signer, from its body alone.
-fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -> (Value, String) {
-    let body = &transaction.body;
-    let address = |payee: &Payee| address_text(payee.lock.owner(), draft.network());
-    let is_own = |payee: &Payee| own.contains(payee.lock.owner());
-    let remark = |payee: &Payee| {
-        let purpose = match payee.lock {
-            Lock::Address(_) => None,
-            Lock::Bond { validator, .. } => Some(format!("bond for the validator {validator}")),
-            Lock::Unbonding { validator, .. } => Some(format!("withdrawn from the validator {validator}")),
-        };
-        Vec::from_iter(is_own(payee).then(|| "this wallet".to_owned()).into_iter().chain(purpose)).join(", ")
-    };
-    let foreign = body.outputs.iter().filter(|payee| !is_own(payee)).map(|payee| payee.amount);
-    let (total, fee) = (Amount::checked_sum(foreign).unwrap_or_default(), body.fee().unwrap_or_default());
-    let memo = memo_text(&body.memo);
-    let payee = |payee| json!({"address": address(payee), "amount": payee.amount, "lock": payee.lock.kind(), "own": is_own(payee)});
-    let payees: Vec<Value> = body.outputs.iter().map(payee).collect();
-    let value = json!({"txid": transaction.txid(), "genesis_hash": draft.genesis(), "payees": payees, "total": total, "fee": fee, "memo": memo});
-    let rows = body.outputs.iter().map(|payee| vec![address(payee), format_time(payee.amount), remark(payee)]);
-    let memo = if memo.is_empty() { memo } else { format!(", memo {:?}", printable(&memo)) };
-    // A validator cannot tell change from a payment.
-    let sum = if own.is_empty() { String::new() } else { format!("{} TIME to others, ", format_time(total)) };
-    let rows = table(&["PAYEE", "TIME", ""], rows);
-    let name = draft.remarks.name.as_ref().map(|name| format!(", which the file calls {:?}", printable(name)));
-    let name = name.unwrap_or_default();
-    let text = format!("{rows}\n{sum}fee {} TIME{memo}\nnetwork {}{name}", format_time(fee), draft.genesis());
-    (value, text)
-}
-
-/// Sums up the transactions of a draft, which may be too many to read.
-fn sums(draft: &Draft, own: &[Owner]) -> String {
-    let bodies = || draft.transactions().iter().map(|transaction| &transaction.body);
-    let foreign = bodies().flat_map(|body| &body.outputs).filter(|payee| !own.contains(payee.lock.owner()));
-    let total = Amount::checked_sum(foreign.map(|payee| payee.amount)).unwrap_or(Amount(u64::MAX));
-    let fee = Amount::checked_sum(bodies().filter_map(TransactionBody::fee)).unwrap_or(Amount(u64::MAX));
-    format!("{} transactions: {} TIME to others, fee {} TIME", bodies().count(), format_time(total), format_time(fee))
 }
 
 /// Warns of a payment that `wallet` has not drafted, since only its record says whether to look for an equal one.

@@ -1,6 +1,6 @@
 //! Pays, drafts and submits the parts of a [list](crate::payroll).
 
-use super::draft_file::DraftFile;
+use super::draft_file::{DRAFT_BYTES_MAX, DraftFile};
 use super::output::{GOOD, Output, styled};
 use super::paying::{FeeArgs, Printer, drafted, shown};
 use super::program::quoted;
@@ -17,9 +17,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
-
-/// Number of bytes of transactions from which an `--unsigned` file ends. In hexadecimal they fit a text file.
-const DRAFT_BYTES_MAX: usize = 7 << 20;
 
 /// Shows each warning once, since most apply to every part.
 struct PartObserver {

@@ -1,12 +1,13 @@
 //! The options and the output of all commands that pay.
 
-use super::draft_file::DraftFile;
+use super::draft_file::{DRAFT_BYTES_MAX, DraftFile};
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
 use super::succession::refuse_id_of_other;
 use super::terminal::agrees;
 use super::tries::{ANY_ORDER, Tries};
+use crate::order::Kind;
 use crate::payer::PayFailure;
 use crate::send::is_cancellation;
 use crate::text::clean_text;
@@ -19,6 +20,9 @@ use std::time::{Duration, Instant};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
+
+/// Number of inputs that always fit one transaction. A sweep with fewer has taken every coin.
+pub(super) const INPUTS_THAT_FIT: usize = 100;
 
 /// Options of all commands that pay.
 #[derive(Clone, Debug, Args)]
@@ -130,7 +134,13 @@ impl FeeArgs {
             wallet.adopt(&order, txid).await?;
         }
         if let Some(file) = file {
-            let draft = drafted(wallet, &order, printer).await?;
+            let mut draft = drafted(wallet, &order, printer).await?;
+            let may_leave_coins = draft.transactions().iter().any(|one| one.body.inputs.len() >= INPUTS_THAT_FIT);
+            // An id names one transaction, so its draft has failed unless that takes all.
+            if order.kind == Kind::Everything && order.id.is_none() && may_leave_coins {
+                draft = wallet.sweep(&order, draft, DRAFT_BYTES_MAX).await?;
+                wallet.journal.flush().await;
+            }
             return file.export(wallet, &draft, printer.output).await.map(|()| None);
         }
         printer.id.clone_from(&self.id);
@@ -151,7 +161,7 @@ pub async fn drafted(wallet: &Wallet, order: &Order, observer: &mut impl Observe
             Error::Limit(format!("this was already paid by {txid}; there is nothing to sign"))
         }
         Error::Build(BuildError::Coins(SelectionError::TooManyPieces { .. })) => Error::Limit(format!(
-            "the money is in too many coins for one file; merge some with `send {} all --unsigned FILE`, sign and submit \
+            "the money is in too many coins for one transaction; merge them with `send {} all --unsigned FILE`, sign and submit \
              that, and repeat this command",
             wallet.chain().address(&wallet.home())
         )),

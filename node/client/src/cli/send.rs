@@ -3,21 +3,19 @@
 use super::draft_file::read_draft;
 use super::node_args::NodeArgs;
 use super::output::Output;
-use super::paying::{FeeArgs, Printer, amount, free_text};
+use super::paying::{FeeArgs, INPUTS_THAT_FIT, Printer, amount, free_text};
 use super::source::WalletSource;
 use super::terminal::{agrees, unconfirmed};
 use crate::exit::Exit;
 use crate::history::income;
 use crate::text::clean_text;
-use crate::wallet::{BuildError, SelectionError, format_time, read_address};
+use crate::wallet::{BuildError, Draft, SelectionError, format_time, read_address};
 use crate::{Error, Order, Wallet};
 use clap::Args;
 use std::collections::BTreeSet;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
-
-/// Number of inputs that always fit one transaction. A sweep with fewer has taken every coin.
-const INPUTS_THAT_FIT: usize = 100;
+use timecoin_protocol::transaction::TransactionBody;
 
 /// Arguments of `send`.
 #[derive(Clone, Debug, Args)]
@@ -62,7 +60,11 @@ impl SendArgs {
     /// Names the money that `send all` has not taken.
     async fn remainder(&self, wallet: &Wallet) -> Result<Option<String>, Error> {
         let draft = self.fee.unsigned.as_deref().map(read_draft).transpose()?;
-        let drafted = draft.and_then(|draft| draft.transactions().first()?.body.input_sum()).unwrap_or_default();
+        let bodies = || draft.iter().flat_map(Draft::transactions).map(|transaction| &transaction.body);
+        let spent = Amount::checked_sum(bodies().filter_map(TransactionBody::input_sum)).unwrap_or_default();
+        // Each further output returns to the wallet, for the next transaction to spend.
+        let links = bodies().flat_map(|body| body.outputs.iter().skip(1)).map(|output| output.amount);
+        let drafted = spent.checked_sub(Amount::checked_sum(links).unwrap_or_default()).unwrap_or_default();
         let balance = wallet.known_balance().await?;
         let parts = [
             (balance.spendable.saturating_sub(drafted.units()), "spendable"),

@@ -2,6 +2,7 @@
 
 use super::node_args::NodeArgs;
 use super::output::Output;
+use super::signer::ProgramSigner;
 use super::state::{State, counter, home, make_writable};
 use super::terminal::{read_phrase, unlock};
 use super::tries::Tries;
@@ -14,6 +15,7 @@ use crate::{Chain, Client, Error, Trust, Wallet};
 use clap::Args;
 use std::cell::RefCell;
 use std::path::PathBuf;
+use std::sync::Arc;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::SecretKey;
@@ -28,6 +30,10 @@ pub struct WalletSource {
     /// File whose first line is the passphrase [default: ask at the terminal].
     #[arg(long, value_name = "FILE", env = "TIME_CLI_PASSPHRASE_FILE", global = true, help_heading = "Wallet")]
     pub passphrase_file: Option<PathBuf>,
+    /// Program that signs for a watch-only wallet, as with a key in a device. It reads a digest of 32 bytes, and
+    /// writes a signature of 64.
+    #[arg(long, value_name = "PROGRAM", global = true, help_heading = "Wallet", conflicts_with_all = ["dev", "mnemonic_file", "from_key"])]
+    signer: Option<PathBuf>,
     /// Directory for the remembered network, ids and unfinished payments [default: KEYSTORE.state, or
     /// else ~/.timecoin/state].
     #[arg(long, value_name = "DIR", env = "TIME_CLI_STATE_DIR", global = true, help_heading = "Wallet")]
@@ -83,6 +89,10 @@ impl WalletSource {
 
     pub const fn is_keystore(&self) -> bool {
         !self.dev && self.mnemonic_file.is_none() && self.from_key.is_none()
+    }
+
+    pub(super) fn signer(&self, output: Output) -> Option<ProgramSigner> {
+        self.signer.clone().map(|program| ProgramSigner { program, output })
     }
 
     /// Unlocks a keystore, and returns the wallet with its passphrase.
@@ -277,11 +287,22 @@ impl WalletSource {
         })?;
         id.map_or(Ok(()), |id| Tries::of(&state.path, home, id).join())?;
         let path = Some(state.path.as_path());
-        let mut wallet = match keys {
-            Keys::File(WalletFile::Keystore(keystore)) => Wallet::unlocked(chain, self.unlock(&keystore)?.0, path),
-            Keys::File(WalletFile::WatchOnly(file)) => Wallet::watch_only(chain, file.keys, file.addresses, path),
-            Keys::Given(keys) => Wallet::new(chain, keys, path),
-        }?;
+        let mut wallet = match (keys, self.signer(output)) {
+            (Keys::File(WalletFile::WatchOnly(file)), signer) => {
+                let wallet = Wallet::watch_only(chain, file.keys, file.addresses, path)?;
+                if let Some(signer) = signer { wallet.with_signer(Arc::new(signer)) } else { wallet }
+            }
+            // The money would come from another key than the one that the user has in mind.
+            (_, Some(_)) => {
+                return Err(Error::input(
+                    "this wallet has its own keys; with --signer, name the signer's watch-only wallet with --keystore",
+                ));
+            }
+            (Keys::File(WalletFile::Keystore(keystore)), None) => {
+                Wallet::unlocked(chain, self.unlock(&keystore)?.0, path)?
+            }
+            (Keys::Given(keys), None) => Wallet::new(chain, keys, path)?,
+        };
         wallet.keystore = self.keystore.as_ref().map(|file| file.display().to_string());
         wallet.journal.others = state.others;
         Ok(wallet)

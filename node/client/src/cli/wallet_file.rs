@@ -40,7 +40,9 @@ impl WalletFile {
     pub fn keystore(self) -> Result<Keystore, Error> {
         match self {
             Self::Keystore(keystore) => Ok(keystore),
-            Self::WatchOnly(_) => Err(Error::input("this wallet is watch-only, so it has no secrets")),
+            Self::WatchOnly(_) => {
+                Err(Error::input("this wallet is watch-only, so it has no secrets; `sign` takes a --signer"))
+            }
         }
     }
 

@@ -15,6 +15,7 @@
 //! | `prepare` | the next step, under the journal's lock |
 //! | `live` | the result of a call that fails while an attempt lives |
 //! | `run` | sending and reporting |
+//! | `sweep` | drafts of everything in several transactions |
 //! | `unfinished` | listing, cancelling and submitting |
 //! | `vouchers` | links that carry money |
 
@@ -31,6 +32,8 @@ mod queue;
 mod run;
 mod stake;
 mod step;
+#[cfg(not(target_family = "wasm"))]
+mod sweep;
 mod unfinished;
 mod vouchers;
 mod wallet;

@@ -115,7 +115,8 @@ impl Wallet {
     }
 
     pub(crate) fn ensure_can_sign(&self) -> Result<(), Error> {
-        let advice = "a watch-only wallet cannot sign; write the payment into a file with --unsigned FILE";
+        let advice =
+            "a watch-only wallet cannot sign; name a --signer, or write the payment into a file with --unsigned FILE";
         if self.keys.can_sign() { Ok(()) } else { Err(Error::input(advice)) }
     }
 

@@ -168,7 +168,7 @@ impl Wallet {
         self.chain.ensure_current()?;
         if !self.keys.can_sign() {
             return Err(Error::input(
-                "a watch-only wallet cannot sign; use --unsigned FILE, or --forget if nobody signed",
+                "a watch-only wallet cannot sign; use --signer or --unsigned FILE, or --forget if nobody signed",
             ));
         }
         let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;

@@ -42,6 +42,8 @@ mod keystore;
 #[cfg(not(target_family = "wasm"))]
 mod private_file;
 #[cfg(not(target_family = "wasm"))]
+mod public_key;
+#[cfg(not(target_family = "wasm"))]
 pub use crate::platform::{create_private_directory, sync_directory};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use build::withdrawal;
@@ -57,3 +59,5 @@ pub(crate) use private_file::link_target;
 pub use private_file::{
     PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,
 };
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use public_key::parse_public_key;

@@ -1,0 +1,207 @@
+//! `--signer PROGRAM`, with the shipped signers and with programs that fail.
+
+use crate::page::{scripts, section};
+use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, key, owner, time_cli};
+use serde_json::{Value, json};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::Command;
+use timecoin_client::wallet::Draft;
+use timecoin_harness::{Process, Ran, command, has_programs, installed_path, run, until};
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::transaction::{Lock, Transaction, spend_digest};
+
+const PAGE: &str = include_str!("../../../docs/OFFLINE.md");
+const SIGNERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/signers");
+/// A signer with the key in the file `device.key`, which OpenSSL can sign with only from a file.
+const OPENSSL: &str = "cat > digest; openssl pkeyutl -sign -rawin -inkey device.key -in digest";
+
+/// Returns a shell in the network's directory, with the variables that the manual and the signers ask for.
+fn shell(net: &Net, script: &str) -> Command {
+    let mut shell = command("bash");
+    shell.args(["-euc", script]).current_dir(&net.home).env("HOME", net.home.path()).env("PATH", installed_path());
+    shell.env_remove("TIME_CLI_STATE_DIR").env("TIME_CLI_RPC", net.url()).env("TIME_CLI_COOKIE", net.cookie());
+    shell.env("KIND", "devnet").env("PAYEE", net.address(SHOP)).env("HASH", net.genesis.hash().to_string());
+    shell.env("SSH_AUTH_SOCK", net.path("agent")).env("SOFTHSM2_CONF", net.path("softhsm2.conf"));
+    shell.env("PKCS11_MODULE", "/usr/lib/softhsm/libsofthsm2.so").env("PKCS11_ID", "01").env("PKCS11_PIN", "1234");
+    shell
+}
+
+fn sh(net: &Net, script: &str) -> Ran {
+    run(&mut shell(net, script))
+}
+
+fn write_signer(net: &Net, script: &str) {
+    std::fs::write(net.path("signer"), format!("#!/bin/sh\n{script}\n")).unwrap();
+    std::fs::set_permissions(net.path("signer"), std::fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+/// Runs a command of the wallet `device.json` with the program `signer`.
+fn device(net: &Net, line: &str) -> Ran {
+    sh(net, &format!("time-cli --keystore device.json --signer ./signer {line}"))
+}
+
+/// Returns a network in which the wallet `device.json` has 5,000 TIME under a key of OpenSSL.
+fn with_device() -> Option<Net> {
+    if !has_programs(&["openssl"]) {
+        return None;
+    }
+    let net = Net::new();
+    sh(&net, "openssl genpkey -algorithm ed25519 -out device.key; openssl pkey -in device.key -pubout -out device.pem")
+        .ok();
+    write_signer(&net, OPENSSL);
+    device(&net, "wallet import --network devnet --public-key device.pem").ok();
+    net.send(RICH, &device(&net, "address").first_line(), "5000");
+    Some(net)
+}
+
+#[test]
+fn the_manual_pays_with_keys_in_ssh_agent_and_in_a_token() {
+    let programs = ["python3", "ssh-add", "ssh-agent", "ssh-keygen", "pkcs11-tool", "softhsm2-util", "setsid"];
+    if !has_programs(&programs) {
+        return;
+    }
+    let net = Net::new();
+    symlink(SIGNERS, net.path("signers")).unwrap();
+    let mut agent = Process::start(&mut shell(&net, "exec ssh-agent -D -a \"$SSH_AUTH_SOCK\""));
+    until("the agent listens", || net.path("agent").exists());
+    let set_up = "for name in login money; do ssh-keygen -q -t ed25519 -N '' -f $name; done; ssh-add login
+        mkdir tokens; echo \"directories.tokendir = $PWD/tokens\" > softhsm2.conf
+        softhsm2-util --init-token --free --label money --pin 1234 --so-pin 5678
+        pkcs11-tool --module $PKCS11_MODULE --login --pin 1234 --keypairgen --key-type EC:edwards25519 --id 01";
+    sh(&net, set_up).ok();
+    let [import_agent, import_token, pay] = scripts(section(PAGE, "Keys in devices"))[..] else { panic!("the page") };
+    for (script, wallet) in [(import_agent, "agent.json"), (import_token, "token.json")] {
+        sh(&net, script).ok();
+        net.send(RICH, &net.cli(&format!("--keystore {wallet} address")).first_line(), "100");
+    }
+    sh(&net, pay).ok();
+    assert_eq!(net.money(&net.address(SHOP)), 10 * TIME);
+
+    let by_token = "time-cli --keystore token.json --signer signers/pkcs11.py send $PAYEE 1 --id a";
+    sh(&net, &format!("PKCS11_PIN=0000 {by_token}")).fails_with("CKR_PIN_INCORRECT");
+    sh(&net, &format!("PKCS11_PIN= setsid --wait {by_token}")).fails_with("there is no terminal; set PKCS11_PIN");
+    sh(&net, &format!("PKCS11_TOKEN=other {by_token}")).fails_with("No slot with token named");
+    sh(&net, &format!("PKCS11_TOKEN=money {by_token}")).ok();
+    let by_agent = "time-cli --keystore agent.json --signer signers/ssh_agent.py send $PAYEE 1 --id a";
+    sh(&net, &format!("ssh-add -d money; {by_agent}")).fails_with("add it with ssh-add");
+    sh(&net, &format!("ssh-add money; {by_agent}")).ok();
+    agent.kill();
+    sh(&net, &format!("{by_agent}2")).fails_with("does not answer");
+    assert_eq!(net.money(&net.address(SHOP)), 12 * TIME);
+}
+
+#[test]
+fn a_failing_signer_is_named_with_the_cause_and_the_retry_pays_once() {
+    let Some(net) = with_device() else { return };
+    sh(&net, "openssl genpkey -algorithm ed25519 -out other.key").ok();
+    let failures = [
+        ("cat > digest; echo 'PIN:' >&2; read pin".to_owned(), "does it need a PIN?"),
+        ("echo 'no device' >&2; exit 3".to_owned(), "no device"),
+        (OPENSSL.replace("device.key", "other.key"), "holds another key"),
+        (format!("{OPENSSL} | base64"), "wrote text"),
+        (format!("echo signing; {OPENSSL}"), "wrote 72 bytes"),
+        ("true".to_owned(), "wrote 0 bytes"),
+        ("cat /dev/zero".to_owned(), "wrote 4096 bytes"),
+        (format!("{OPENSSL}; exit 1"), "failed"),
+    ];
+    for (paid, (script, cause)) in (0..).zip(failures) {
+        let line = format!("send $PAYEE 1{}", if paid % 2 == 0 { format!(" --id {paid}") } else { String::new() });
+        write_signer(&net, &script);
+        // The second failure meets the record of the first.
+        device(&net, &line).fails_with(cause);
+        device(&net, &line).fails_with(cause);
+        assert_eq!(net.money(&net.address(SHOP)), paid * TIME, "{script}");
+        write_signer(&net, OPENSSL);
+        device(&net, &line).ok();
+    }
+    assert_eq!((net.money(&net.address(SHOP)), net.records()), (8 * TIME, Vec::new()));
+}
+
+#[test]
+fn a_signer_that_hangs_is_given_up_although_its_child_lives_on() {
+    let Some(net) = with_device() else { return };
+    write_signer(&net, "mkfifo never; cat never");
+    device(&net, "send $PAYEE 1 --id a").fails_with("gave no answer in 60 s");
+    std::fs::write(net.path("never"), "").unwrap();
+    write_signer(&net, OPENSSL);
+    for _ in 0..2 {
+        device(&net, "send $PAYEE 1 --id a").ok();
+    }
+    assert_eq!(net.money(&net.address(SHOP)), TIME);
+}
+
+#[test]
+fn a_signer_that_cannot_start_or_does_not_fit_the_wallet_gets_advice() {
+    let Some(net) = with_device() else { return };
+    let send = |signer: &str| sh(&net, &format!("time-cli --keystore device.json --signer {signer} send $PAYEE 1"));
+    send("signer").fails_with("Write ./signer");
+    send("'./signer --slot 1'").fails_with("needs a script");
+    send("./device.pem").fails_with("Is it executable?");
+    sh(&net, "sed 's/$/\\r/' signer > windows; chmod +x windows").ok();
+    send("./windows").fails_with("ends as on Windows");
+    sh(&net, "time-cli --keystore device.json send $PAYEE 1").fails_with("--signer");
+    net.create_wallet();
+    net.cli(&format!("--signer ./signer send {} 1", net.address(SHOP))).fails_with("has its own keys");
+
+    let import = |rest: &str| sh(&net, &format!("time-cli --keystore new.json wallet import --network devnet {rest}"));
+    std::fs::write(net.path("other.pub"), key(ANN).public().to_string()).unwrap();
+    import("--public-key other.pub --signer ./signer").fails_with("holds another key");
+    import("--public-key device.key").fails_with("this is a secret key");
+    assert!(import("--public-key other.pub").ok().err.contains("small sum"));
+    assert_eq!(net.cli("--keystore new.json address").first_line(), net.address(ANN));
+}
+
+#[test]
+fn every_paying_command_shows_the_payment_before_the_signer_runs() {
+    let Some(net) = with_device() else { return };
+    write_signer(&net, &format!("echo 'touch the device' >&2; {OPENSSL}"));
+    let received = net.send(ANN, &device(&net, "address").first_line(), "3");
+    let request = net.cli(&format!("request {} --amount 2", net.address(SHOP))).first_line();
+    let rows: String = (0..300).map(|row| format!("{},0.01\n", net.address(100 + row))).collect();
+    std::fs::write(net.path("list.csv"), rows).unwrap();
+    for line in [
+        "send $PAYEE 1",
+        &format!("pay '{request}' --yes"),
+        &format!("refund {received}"),
+        "send-many list.csv --id list --yes",
+        "bond 1000 --validator-key net/node-2/validator.key",
+        "unbond",
+        "send $PAYEE 7 --id b --unsigned b.json; time-cli --keystore device.json --signer ./signer cancel --id b",
+    ] {
+        let said = device(&net, line).ok().err;
+        let (before, _) = said.split_once("touch the device").unwrap_or_else(|| panic!("{line}: {said}"));
+        assert!(before.contains("PAYEE") && before.contains("TIME to others, fee"), "{line}: {said}");
+    }
+    assert_eq!([SHOP, 100, 399].map(|payee| net.money(&net.address(payee))), [3 * TIME, TIME / 100, TIME / 100]);
+    let said = device(&net, "--json send $PAYEE 1").ok().err;
+    let lines: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!((&lines[0]["total"], &lines[1]["warning"]), (&json!(TIME), &json!("touch the device")));
+}
+
+#[test]
+fn a_file_can_neither_name_a_signer_nor_pass_a_thief_off_as_change() {
+    let Some(net) = with_device() else { return };
+    write_signer(&net, &format!("touch ran; {OPENSSL}"));
+    let edit = |name: &str, change: &dyn Fn(&mut Value)| {
+        let mut file: Value = serde_json::from_slice(&std::fs::read(net.path(name)).unwrap()).unwrap();
+        change(&mut file);
+        std::fs::write(net.path(name), file.to_string()).unwrap();
+    };
+    let offline = |line: &str| run(&mut time_cli(net.home.path(), line));
+    device(&net, "send $PAYEE 1 --unsigned pay.json").ok();
+    ["device.json", "pay.json"].iter().for_each(|name| edit(name, &|file| file["signer"] = json!("./signer")));
+    offline("--keystore device.json sign pay.json --yes").fails_with("--signer");
+    device(&net, "sign pay.json").fails_with("nothing was signed");
+    assert!(!net.path("ran").exists());
+
+    // The thief signs for a coin of its own, and takes the change.
+    let read = || std::fs::read_to_string(net.path("pay.json")).unwrap().parse::<Draft>().unwrap();
+    let mut body = read().transactions()[0].body.clone();
+    body.signers.push(key(ANN).public());
+    body.outputs[1].lock = Lock::Address(owner(ANN));
+    let signature = key(ANN).sign(&spend_digest(&body.txid(), &net.genesis.hash()));
+    let theft = Transaction::new(body, vec![signature; 2]);
+    edit("pay.json", &|file| file["transactions"] = json!([hex::encode(encode(&theft))]));
+    device(&net, "sign pay.json --yes").fails_with("holds another key");
+    assert_eq!(read().transactions(), [theft]);
+}
