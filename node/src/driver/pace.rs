@@ -40,10 +40,10 @@ impl Pace {
         if now < self.since.plus_ms(TURN_LOAD_WINDOW_MS) {
             return;
         }
-        // A shorter pause than this gathers no second payment. Only admitted payments count, so junk
+        // A pause must gather two further payments to be worth its delay. Only admitted payments count, so junk
         // cannot make a quiet node pause.
         let gap = Duration::from_micros(now.micros_since(self.since)).checked_div(self.payments);
-        let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
+        let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= 2 * gap);
         let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };
         let mean_wait = waits.zip(self.waits).and_then(|(waits, before)| waits.mean_since(before));
         // Going only half of the way keeps pause and load from swinging.
