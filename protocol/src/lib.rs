@@ -93,7 +93,7 @@
 //! durable → messages. The normative text is `protocol/SPEC.md`; comments cite its rules by number.
 //!
 //! Modules, each depending only on those before it: [`bounds`], [`mutation`], [`codec`], [`bitmap`],
-//! [`hash`], [`keys`], [`amount`], [`address`], [`transaction`], [`validator`], [`finality`],
+//! [`hash`], [`keys`], [`group`], [`amount`], [`address`], [`transaction`], [`validator`], [`finality`],
 //! [`block`], [`genesis`], [`rules`], [`ledger`], [`trust`], [`receipt`], [`snapshot`], [`wire`],
 //! [`snow`], [`bft`], [`engine`]. The private `compat` has former names.
 #![no_std]
@@ -112,6 +112,9 @@ mod compat;
 pub mod engine;
 pub mod finality;
 pub mod genesis;
+// Shared with the node and the wallet, and not part of the API.
+#[doc(hidden)]
+pub mod group;
 pub mod hash;
 pub mod keys;
 pub mod ledger;

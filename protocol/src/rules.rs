@@ -8,7 +8,8 @@ use crate::address::NetworkKind;
 use crate::bounds;
 use crate::codec::{Encode, append, encode};
 use crate::genesis::{Genesis, Params};
-use crate::transaction::TransactionBody;
+use crate::group;
+use crate::transaction::{Transaction, TransactionBody};
 use crate::validator::Height;
 use alloc::vec::Vec;
 use core::fmt;
@@ -69,9 +70,11 @@ impl RuleSet {
     /// The rules of every network's first epoch.
     pub const FIRST: Self = Self(1);
     /// The latest rules that this program knows.
-    pub const NEWEST: Self = Self(3);
+    pub const NEWEST: Self = Self(4);
     /// The first rules under which voting weight follows presence (V-6).
     pub const PRESENCE: Self = Self(3);
+    /// The first rules under which a group of keys can spend (L-13).
+    pub const GROUPS: Self = Self(4);
 
     /// Returns the set with this number, if this program knows it.
     #[must_use]
@@ -108,6 +111,8 @@ impl RuleSet {
             (2 | 3, NetworkKind::Testnet) => 1_799_668_800_000, // 2027-01-11 12:00
             (2, NetworkKind::Mainnet) => 1_801_483_200_000,     // 2027-02-01 12:00
             (3, NetworkKind::Mainnet) => 1_803_902_400_000,     // 2027-03-01 12:00
+            (4, NetworkKind::Testnet) => 1_800_273_600_000,     // 2027-01-18 12:00
+            (4, NetworkKind::Mainnet) => 1_806_580_800_000,     // 2027-04-01 12:00
             // A new set must get dates of its own; a test fails until it has them.
             _ => u64::MAX,
         }
@@ -126,6 +131,11 @@ impl RuleSet {
             [] => Some(Self::FIRST),
             mark => Self::new(u32::from_le_bytes(mark.try_into().ok()?)),
         }
+    }
+
+    /// Returns whether every program that follows this set can decode a transaction (U-6).
+    pub(crate) fn can_decode(self, transaction: &Transaction) -> bool {
+        self >= Self::GROUPS || !transaction.has_entries()
     }
 
     /// Returns the coinbase memo of a block after which this set holds (U-3).
@@ -178,6 +188,9 @@ impl Rules {
         let mut bytes = encode(&(self.set.0, &self.params, self.limits));
         if self.set >= RuleSet::PRESENCE {
             append(&PRESENCE_CONSTANTS, &mut bytes);
+        }
+        if self.set >= RuleSet::GROUPS {
+            append(&(group::MARKER, group::MEMBERS_MAX), &mut bytes);
         }
         let [a, b, c, d, e, f, g, h, ..] = blake3::derive_key("timecoin 1 rules", &bytes);
         u64::from_be_bytes([a, b, c, d, e, f, g, h])

@@ -3,6 +3,7 @@
 use crate::address::Owner;
 use crate::amount::Amount;
 use crate::codec::{Decode, Encode, encoded_len};
+use crate::group;
 use crate::hash::{Domain, GenesisHash, Txid, hash_of, signing_digest};
 use crate::keys::{PublicKey, SecretKey, Signature, SignatureCheck, Signed};
 use alloc::sync::Arc;
@@ -149,7 +150,8 @@ impl TransactionBody {
 pub struct TransactionParts {
     /// Inputs, outputs, memo and signers.
     pub body: TransactionBody,
-    /// One signature per signer over [`spend_digest`], in signer order.
+    /// One signature per signer over [`spend_digest`], in signer order. From rule set 4 on, a group key has several
+    /// slots instead, with its members and their signatures (K-6).
     pub signatures: Vec<Signature>,
 }
 
@@ -163,9 +165,10 @@ pub struct Transaction {
     parts: Arc<TransactionParts>,
 }
 
-// Require exactly one signature per signer, so that validity depends only on what the txid covers.
+// The signers fix the number of slots, so that validity depends only on what the txid covers.
 crate::codec::encode_as_field!(Transaction, parts: TransactionParts, |parts: TransactionParts| {
-    (parts.signatures.len() == parts.body.signers.len()).then(|| Self::from(parts))
+    let fits = group::slots_by_signer(&parts.body.signers, &parts.signatures).is_some();
+    fits.then(|| Self::from(parts))
 });
 
 impl From<TransactionParts> for Transaction {
@@ -217,6 +220,25 @@ impl Transaction {
     pub const fn encoded_len(&self) -> usize {
         self.bytes
     }
+
+    /// Returns whether it has the long list of signatures, in which groups have their entries (L-1).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_entries(&self) -> bool {
+        self.signatures.len() > self.body.signers.len()
+    }
+
+    /// Returns each signer with its slots, or nothing if their number is wrong.
+    #[doc(hidden)]
+    pub fn slots_by_signer(&self) -> impl Iterator<Item = (&PublicKey, &[Signature])> {
+        group::slots_by_signer(&self.body.signers, &self.signatures).into_iter().flatten()
+    }
+
+    /// Returns the entries of its groups, except malformed ones.
+    #[doc(hidden)]
+    pub fn entries(&self) -> impl Iterator<Item = group::Entry> {
+        self.slots_by_signer().filter_map(|(signer, slots)| group::Entry::read(signer, slots))
+    }
 }
 
 /// Returns the digest that each owner signs (L-1).
@@ -227,9 +249,7 @@ pub fn spend_digest(txid: &Txid, genesis: &GenesisHash) -> [u8; 32] {
 
 impl Signed for Transaction {
     fn signature_checks(&self, genesis: &GenesisHash, checks: &mut Vec<SignatureCheck>) {
-        let digest = spend_digest(&self.txid, genesis);
-        let pairs = self.body.signers.iter().zip(&self.signatures);
-        checks.extend(pairs.map(|(key, signature)| SignatureCheck { key: *key, digest, signature: *signature }));
+        group::append_checks(&self.body.signers, &self.signatures, spend_digest(&self.txid, genesis), checks);
     }
 }
 

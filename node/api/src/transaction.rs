@@ -14,7 +14,7 @@ results! {
     pub struct Transaction {
         /// Its id.
         pub txid: Txid,
-        /// Its encoded size in bytes.
+        /// Its encoded size in bytes, with the entries of groups.
         pub size: usize,
         /// Its inputs.
         pub vin: Inputs,
@@ -26,11 +26,32 @@ results! {
         pub memo: String,
         /// Its memo as text, if that is printable.
         pub memo_text: Option<String>,
-        /// Its signatures, in the order of the keys.
+        /// Its signatures, in the order of the keys. That of a group key is zeros.
         #[serde(default)]
         pub signatures: Vec<Signature>,
-        /// Its canonical bytes, in hexadecimal.
+        /// The groups among its signers. Absent if there are none.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub groups: Vec<Group>,
+        /// Its canonical bytes, in hexadecimal. Unless the call asks for `entries`, a group has 64 zeros for its entry.
         pub hex: String,
+    }
+
+    /// A signer for which some of several keys sign.
+    pub struct Group {
+        /// The group key.
+        pub key: PublicKey,
+        /// Number of members that must sign.
+        pub need: usize,
+        /// The members, in ascending order.
+        pub members: Vec<GroupMember>,
+    }
+
+    /// A member of a group.
+    pub struct GroupMember {
+        /// Its public key.
+        pub key: PublicKey,
+        /// Its signature, or null. Another node may have the same transaction with those of other members.
+        pub signature: Option<keys::Signature>,
     }
 
     /// An input of a payment.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::bounds::{ANSWER_BLOCKS_BYTES, REQUEST_BLOCKS_MAX};
 use timecoin_protocol::codec::{encode, encoded_len};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Height;
 use timecoin_protocol::wire::{BlocksRequest, Response, SnapshotRequest};
 use tokio::sync::{Semaphore, mpsc};
@@ -66,13 +67,22 @@ impl BlockServer {
 }
 
 /// Returns a response with as many consecutive blocks as are intact and fit. The first block always
-/// fits (N-5).
+/// fits (N-5), and one that changes the rules is the last (N-25).
 fn response(request: BlocksRequest, block: impl Fn(Height) -> Option<Arc<CommittedBlock>>) -> Vec<u8> {
     let count = usize::try_from(request.count).unwrap_or(usize::MAX).min(REQUEST_BLOCKS_MAX);
     let mut blocks: Vec<Arc<CommittedBlock>> = Vec::new();
     let (mut height, mut bytes) = (request.from, 0_usize);
+    let rules_after = |committed: &CommittedBlock| RuleSet::after(&committed.block.coinbase);
+    // A program that lacks the new rules may be unable to decode later blocks. It would drop the whole response, and never
+    // learn that it must be upgraded.
+    let changes_rules = |last: &Arc<CommittedBlock>| {
+        let header = &last.block.header;
+        let parent = || block(Height(header.height.0.saturating_sub(1)));
+        header.closes_epoch() && parent().is_none_or(|parent| rules_after(&parent) != rules_after(last))
+    };
     // Height 0 is the genesis description, which is not a block.
     while blocks.len() < count
+        && !blocks.last().is_some_and(changes_rules)
         && height.0 > 0
         && let Some(block) = block(height)
     {
@@ -84,4 +94,37 @@ fn response(request: BlocksRequest, block: impl Fn(Height) -> Option<Arc<Committ
         blocks.push(block);
     }
     encode(&Response::Blocks(blocks))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use timecoin_protocol::block::{Block, Closing, Commit, Header};
+    use timecoin_protocol::hash::{BlockHash, Hash};
+    use timecoin_protocol::transaction::TransactionBody;
+    use timecoin_protocol::validator::Round;
+    use timecoin_protocol::wire::RequestKind;
+
+    /// Returns a block of a chain on which every third closes an epoch, and the sixth changes the rules.
+    fn block(height: Height) -> Option<Arc<CommittedBlock>> {
+        let closing = Hash([u8::from(height.0.is_multiple_of(3)); 32]);
+        let header = Header { closing, ..timecoin_testkit::header(BlockHash([0; 32]), height) };
+        let rules: u32 = if height.0 < 6 { 3 } else { 4 };
+        let memo = [&height.0.to_le_bytes()[..], &rules.to_le_bytes()].concat();
+        let coinbase = TransactionBody { inputs: Vec::new(), outputs: Vec::new(), memo, signers: Vec::new() };
+        let commit = Commit { height, round: Round(0), block: header.hash(), signatures: Vec::new() };
+        let closing = Closing::default();
+        let block =
+            Block { header, parent_commit: None, coinbase, transactions: Vec::new(), closing, listed: Vec::new() };
+        (1..=12).contains(&height.0).then(|| Arc::new(CommittedBlock { block, commit }))
+    }
+
+    #[test]
+    fn a_response_ends_with_the_block_that_changes_the_rules_n_25() {
+        for (from, count) in [(1, 6), (6, 1), (7, 6)] {
+            let bytes = response(BlocksRequest { from: Height(from), count: 100 }, block);
+            let Ok(Response::Blocks(blocks)) = Response::decode(RequestKind::Blocks, &bytes) else { panic!("{from}") };
+            assert_eq!(blocks.len(), count, "from {from}");
+        }
+    }
 }

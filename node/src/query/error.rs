@@ -177,7 +177,8 @@ impl RpcError {
         let message = error.to_string();
         let plain = |code, hint| Self::new(code, message.clone(), submit_reason(error), hint);
         match error {
-            SubmitError::Signature => plain(code::VERIFY_REJECTED, "sign it again, for this network and with the keys of its inputs"),
+            SubmitError::Signature => plain(code::VERIFY_REJECTED, "sign it again, for this network and with the keys of its inputs; the bytes of a group's payment must be fetched \
+                 with `entries`"),
             SubmitError::Busy => {
                 plain(code::MISC, "the transaction was not checked; send the same one again in a moment").with("retry_after", 1)
             }
@@ -186,6 +187,10 @@ impl RpcError {
                     code::VERIFY_REJECTED,
                     "nothing was paid; the wallet was given a wrong input amount: ask another \
                      node for the outputs",
+                ),
+                Refusal::Invalid(error @ TransactionError::SignerSuperfluous(_)) if error.may_be_valid_later() => plain(
+                    code::VERIFY_REJECTED,
+                    "nothing was paid yet; if `getblockchaininfo` shows earlier `rules`, send it again once they have changed",
                 ),
                 // Fees, sizes and the release of bonds depend on the height.
                 Refusal::Invalid(_) if !synced => plain(

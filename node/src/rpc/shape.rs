@@ -4,8 +4,10 @@ use crate::query::memo_text;
 use crate::store::Heights;
 use timecoin_api::{self as api, CoinbaseInput, Gap, Inputs, LockKind, NumberedOutput};
 use timecoin_protocol::address::{NetworkKind, address_text};
-use timecoin_protocol::block::Header;
+use timecoin_protocol::block::{CommittedBlock, Header};
 use timecoin_protocol::codec::{Encode, encode};
+use timecoin_protocol::group::{ABSENT, Entry};
+use timecoin_protocol::keys::Signature;
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction};
 
 /// Returns the canonical bytes of a value, in hexadecimal.
@@ -32,6 +34,30 @@ fn input(&Input { outpoint, amount }: &Input) -> api::Input {
     api::Input { txid: outpoint.txid, vout: outpoint.index, amount, address: None, lock: None, _more: () }
 }
 
+/// Returns a transaction with one slot for each signer, and zeros in that of a group. Programs from before rule set 4
+/// can decode no other, and the txid is the same (L-1).
+fn with_short_list(transaction: &Transaction) -> Transaction {
+    if !transaction.has_entries() {
+        return transaction.clone();
+    }
+    let one = |(_, slots): (_, &[Signature])| if let [signature] = slots { *signature } else { ABSENT };
+    Transaction::new(transaction.body.clone(), transaction.slots_by_signer().map(one).collect())
+}
+
+/// Returns a block whose transactions have the short list. Its hash does not cover signatures.
+pub fn with_short_lists(committed: &CommittedBlock) -> CommittedBlock {
+    let mut short = committed.clone();
+    short.block.transactions = committed.block.transactions.iter().map(with_short_list).collect();
+    short
+}
+
+fn group(entry: &Entry) -> api::Group {
+    let member = |key: &_| api::GroupMember { key: *key, signature: entry.signature_of(key), _more: () };
+    let group = entry.group();
+    let members = group.members().iter().map(member).collect();
+    api::Group { key: group.key(), need: group.threshold().need, members, _more: () }
+}
+
 /// Converts a transaction. A coinbase's only input shows its memo instead of an outpoint.
 pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase: bool) -> api::Transaction {
     let body = &transaction.body;
@@ -40,7 +66,8 @@ pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase:
         false => Inputs::Payment(body.inputs.iter().map(input).collect()),
     };
     let numbered = |(n, made)| NumberedOutput { n, output: output(made, network), _more: () };
-    let signatures = body.signers.iter().zip(&transaction.signatures);
+    let short = with_short_list(transaction);
+    let signatures = body.signers.iter().zip(&short.signatures);
     api::Transaction {
         txid: transaction.txid(),
         size: transaction.encoded_len(),
@@ -50,9 +77,15 @@ pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase:
         memo: hex::encode(&body.memo),
         memo_text: memo_text(&body.memo).filter(|_| !is_coinbase).map(str::to_owned),
         signatures: signatures.map(|(&key, &signature)| api::Signature { key, signature, _more: () }).collect(),
-        hex: hex_of(transaction),
+        groups: transaction.entries().map(|entry| group(&entry)).collect(),
+        hex: hex_of(&short),
         _more: (),
     }
+}
+
+/// Replaces the bytes of a converted transaction by those with the entries of its groups.
+pub fn with_entries(shaped: api::Transaction, transaction: &Transaction) -> api::Transaction {
+    api::Transaction { hex: hex_of(transaction), ..shaped }
 }
 
 pub fn header(header: &Header) -> api::Header {

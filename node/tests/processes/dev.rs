@@ -6,6 +6,7 @@ use std::path::Path;
 use timecoin_harness::http::fetch;
 use timecoin_harness::{Dev, Port, Process, command, let_children_hang_up, run, text};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_protocol::rules::RuleSet;
 
 /// Runs a printed `time-cli` command.
 fn printed(line: &str, more: &[&str]) -> timecoin_harness::Ran {
@@ -24,6 +25,11 @@ fn a_network_pays_stops_cleanly_and_leaves_nothing_behind() {
     let file = Path::new(ready["endpoints_file"].as_str().unwrap());
     assert_eq!(serde_json::from_slice::<Value>(&std::fs::read(file).unwrap()).unwrap(), endpoints);
     assert!(dev.event("payment")["block"].as_u64().unwrap() > 0);
+    let rpc = endpoints["nodes"][0]["rpc"].as_str().unwrap();
+    let info = run(command(env!("CARGO_BIN_EXE_time-cli")).args(["--json", "--rpc", rpc, "getblockchaininfo"])).json();
+    let epoch_ms: u64 =
+        ["epoch_blocks", "block_interval_ms"].iter().map(|name| info["rules"][name].as_u64().unwrap()).product();
+    assert!(u64::from(RuleSet::NEWEST.number() - 1) * epoch_ms <= 50_000, "the newest rules hold within a minute");
 
     let sent = printed(ready["send"].as_str().unwrap(), &["--json"]);
     assert_eq!(sent.code, 0, "{}", sent.err);

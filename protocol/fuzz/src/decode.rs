@@ -14,6 +14,7 @@ use timecoin_protocol::codec::{Decode, DecodeError, Encode, decode, encode, enco
 use timecoin_protocol::engine::Record;
 use timecoin_protocol::finality::{Certificate, Seal, VoteBatch, digest_from_vote};
 use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::group::Entry;
 use timecoin_protocol::hash::{BlockHash, MerklePath, Txid};
 use timecoin_protocol::keys::{Signed, verify, verify_batch};
 use timecoin_protocol::ledger::{CarriedState, ChainState, apply_block, check_transfer, genesis_state};
@@ -125,8 +126,26 @@ fn signatures(message: &impl Signed) {
     assert_eq!(verify_batch(&checks, &mut ChaCha12Rng::seed_from_u64(1)), alone);
 }
 
+/// Checks that an entry has one encoding, and that no signer goes without a check (K-6).
+fn entries(transaction: &Transaction) {
+    let mut checks = Vec::new();
+    transaction.signature_checks(&network().hash, &mut checks);
+    let mut needed = 0;
+    for (signer, slots) in transaction.slots_by_signer() {
+        match Entry::read(signer, slots) {
+            Some(entry) => {
+                assert_eq!((entry.group().key(), entry.slots().as_slice()), (*signer, slots));
+                needed += if entry.is_complete() { entry.group().threshold().need } else { 1 };
+            }
+            None => needed += 1,
+        }
+    }
+    assert!((needed..=transaction.encoded_len() / 96).contains(&checks.len()));
+}
+
 fn transaction(transaction: Transaction) {
     signatures(&transaction);
+    entries(&transaction);
     let lookup = |outpoint: &OutPoint| Ok(network().utxos.get(outpoint).copied());
     let valid = check_transfer(&transaction, &network().state, &network().genesis.params, lookup);
     if let Ok(transfer) = valid.expect("memory does not fail") {

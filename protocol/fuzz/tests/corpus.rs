@@ -117,3 +117,22 @@ fn every_golden_vector_is_accepted_by_its_decoder_w_2() {
         }
     }
 }
+
+/// libFuzzer could not find the hash of a group's members by itself. `TIMECOIN_WRITE_SEEDS=1` writes these seeds.
+#[test]
+fn the_vectors_of_groups_are_in_the_corpus_k_6() {
+    let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let vectors = fs::read_to_string(manifest.join("../tests/vectors/groups.json")).unwrap();
+    let vectors: serde_json::Value = serde_json::from_str(&vectors).unwrap();
+    let decoder = DECODERS.iter().position(|(name, _)| *name == "Transaction").unwrap();
+    for (name, file) in [("valid: 2 of 3", "vector-group-2-of-3"), ("valid: 1 of 2", "vector-group-1-of-2")] {
+        let mut bytes = vec![u8::try_from(decoder).unwrap()];
+        bytes.extend(hex::decode(vectors[name].as_str().unwrap()).unwrap());
+        let path = manifest.join("corpus/decode").join(file);
+        if std::env::var_os("TIMECOIN_WRITE_SEEDS").is_some() {
+            fs::write(&path, &bytes).unwrap();
+        }
+        assert!(judge(&bytes));
+        assert_eq!(fs::read(path).unwrap(), bytes);
+    }
+}

@@ -166,6 +166,10 @@ fn on_bodies(
     blocks: &mut Blocks,
     cx: &mut StepContext<'_>,
 ) {
+    // We would pass the body of a proposal on to older programs, which cannot decode it (U-6).
+    if !bodies.iter().all(|body| cx.chain.state.rules.can_decode(body)) {
+        return;
+    }
     for body in bodies {
         let txid = body.txid();
         // Otherwise a response would be a way around the quotas of gossip.

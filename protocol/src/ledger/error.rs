@@ -5,6 +5,7 @@ use crate::amount::Amount;
 use crate::bounds::{
     BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX, DUST_UNITS, INPUTS_MAX, MEMO_BYTES_MAX, OUTPUTS_MAX, TRANSACTION_BYTES_MAX,
 };
+use crate::group::Threshold;
 use crate::hash::{BlockHash, Hash, MerkleRoot, Txid};
 use crate::keys::PublicKey;
 use crate::rules::RuleSet;
@@ -96,8 +97,8 @@ pub enum TransactionError {
         /// Hash of the key that must sign.
         owner: Owner,
     },
-    /// L-6: a signer is not needed.
-    #[error("key {0} signed, but owns no input and is not the validator of an output")]
+    /// L-6, L-13: a signer is not needed, or is a group under rules that have none.
+    #[error("key {0} {cause}", cause = superfluous_because(.0))]
     SignerSuperfluous(PublicKey),
     /// L-7: the validator of a bond did not sign.
     #[error("output {output} is a bond of validator {validator}, whose key did not sign")]
@@ -183,11 +184,23 @@ impl BlockError {
     }
 }
 
+/// Returns the cause of [`TransactionError::SignerSuperfluous`]. The enum is released, so groups have no variant.
+const fn superfluous_because(key: &PublicKey) -> &'static str {
+    match Threshold::of(key) {
+        Some(_) => "is a group's, which can sign only from rule set 4 on, and only for inputs that it owns",
+        None => "signed, but owns no input and is not the validator of an output",
+    }
+}
+
 impl TransactionError {
     /// Returns whether later rules allow this, so that the sender may only be ahead (U-6).
     #[must_use]
     pub const fn may_be_valid_later(&self) -> bool {
-        matches!(self, Self::MemoTooLong(bytes) if *bytes <= RuleSet::NEWEST.limits().memo_bytes_max)
+        match self {
+            Self::MemoTooLong(bytes) => *bytes <= RuleSet::NEWEST.limits().memo_bytes_max,
+            Self::SignerSuperfluous(key) => Threshold::of(key).is_some(),
+            _ => false,
+        }
     }
 
     /// Returns a stable, machine-readable name for the error.

@@ -28,8 +28,8 @@ pub use fee::{fee_at, fee_ceiling, fee_rate_milli, priced_bytes};
 pub use multiset::UtxoSetHash;
 pub use signers::Signers;
 pub use state::{BlockDelta, CarriedState, ChainState, Offender, genesis_state};
-pub(crate) use transfer::form;
 pub use transfer::{Transfer, check_transfer};
+pub(crate) use transfer::{check_groups, form};
 
 use crate::transaction::{OutPoint, Utxo};
 

@@ -1,4 +1,4 @@
-//! Rules for a single transaction (`SPEC.md` L-1…L-12).
+//! Rules for a single transaction (`SPEC.md` L-1…L-13).
 //!
 //! Within an epoch, a valid transaction stays valid while its inputs are unspent. No rule depends
 //! on the clock or on other transactions, the only height rule is a lower bound (L-9), and fees and
@@ -12,9 +12,10 @@ use super::{ChainState, TransactionError, Unavailable};
 use crate::address::Owner;
 use crate::amount::Amount;
 use crate::genesis::Params;
+use crate::group::Threshold;
 use crate::hash::Txid;
 use crate::keys::PublicKey;
-use crate::rules::Limits;
+use crate::rules::{Limits, RuleSet};
 use crate::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody, Utxo};
 use crate::validator::Height;
 use alloc::vec::Vec;
@@ -56,10 +57,11 @@ pub fn check_transfer(
 }
 
 /// Checks the rules that need no UTXO set: form (L-2), sums (L-3), dust (L-4), fee (L-5), signer
-/// order (L-6), bonds (L-7, L-8) and burning (L-12).
+/// order (L-6), bonds (L-7, L-8), burning (L-12) and groups (L-13).
 pub(crate) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form, TransactionError> {
     let body = &transaction.body;
     let limits = state.rules.limits();
+    check_groups(transaction, state.rules)?;
     let bytes = check_size(transaction, limits)?;
     check_inputs(body)?;
     check_order(&body.signers)?;
@@ -89,6 +91,25 @@ pub(super) fn spend(
     }
     check_signers(body, &spent)?;
     Ok(Transfer { txid: transaction.txid(), fee, burned, bytes, spent })
+}
+
+/// Checks that group keys have their entries from rule set 4 on, and not before, and that none is a validator (L-13).
+pub(crate) fn check_groups(transaction: &Transaction, rules: RuleSet) -> Result<(), TransactionError> {
+    let is_group = |key: &PublicKey| Threshold::of(key).is_some();
+    let Some(group) = transaction.body.signers.iter().find(|key| is_group(key)) else { return Ok(()) };
+    // Each rule set allows only one of the two lists, so the txid fixes the size that the fee is for.
+    if transaction.has_entries() != (rules >= RuleSet::GROUPS) {
+        return Err(TransactionError::SignerSuperfluous(*group));
+    }
+    if transaction.has_entries() {
+        // A vote has one signature, so such a validator could never vote.
+        for (output, made) in transaction.body.outputs.iter().enumerate() {
+            if let Some(validator) = bond_validator(made).filter(is_group) {
+                return Err(TransactionError::ValidatorSignerMissing { output, validator });
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Checks the size limits (L-2) and returns the encoded size.

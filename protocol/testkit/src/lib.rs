@@ -14,12 +14,14 @@ mod genesis;
 mod host;
 mod network;
 mod payment;
+mod team;
 
 pub use chance::{draw, mix};
 pub use genesis::{bond, coin, devnet, header, key};
 pub use host::Host;
 pub use network::Network;
 pub use payment::{compact, genesis_output, heard, spend};
+pub use team::Team;
 
 /// Collects what a pattern binds in each matching item of a slice:
 /// `select!(effects, Effect::PublishVote(vote) => vote)`.

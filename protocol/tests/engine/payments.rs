@@ -2,6 +2,7 @@
 
 mod capacity;
 mod full_pool;
+mod groups;
 mod local;
 
 use crate::engine::epochs;

@@ -4,6 +4,7 @@ mod certificates;
 mod decoders;
 mod evidence;
 mod golden_vectors;
+mod groups;
 mod largest_messages;
 mod proofs;
 mod samples;

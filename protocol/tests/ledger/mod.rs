@@ -6,6 +6,7 @@ mod epochs;
 mod evidence;
 mod fees;
 mod genesis;
+mod groups;
 mod headers;
 mod parts;
 mod properties;

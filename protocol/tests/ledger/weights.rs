@@ -72,7 +72,7 @@ impl Network {
     }
 
     /// Applies a block whose parent commit has the precommits of `present`. It closes the epoch, and
-    /// takes the next rules, if it can.
+    /// takes the next rules up to set 3, if it can.
     fn block(&mut self, present: &[PublicKey]) {
         let Chain { state, genesis, utxos, .. } = &self.chain;
         let signers: Vec<_> = present.iter().filter_map(|key| state.signers.validators.index_of(key)).collect();
@@ -81,7 +81,8 @@ impl Network {
         let transactions: Vec<_> = self.waiting.drain(..).map(Arc::new).collect();
         let parent_commit = self.chain.parent_commit(&signers);
         let parts = BlockParts { parent_commit, transactions: &transactions, seals: &seals, evidence: &[] };
-        let (proposer, wanted) = (state.validators.members()[0].key, state.rules.next().unwrap_or(state.rules));
+        let proposer = state.validators.members()[0].key;
+        let wanted = state.rules.next().unwrap_or(state.rules).min(RuleSet::PRESENCE);
         let (block, built) = build_block_with_rules(state, &genesis.params, utxos, 0, proposer, parts, wanted).unwrap();
         assert_eq!(block.transactions.len(), transactions.len());
         assert_eq!(self.chain.validate(&block).unwrap(), built);

@@ -9,13 +9,15 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
-use timecoin_testkit::{coin, devnet, genesis_output, key, spend};
+use timecoin_testkit::{Team, coin, devnet, genesis_output, key, spend};
 
 const COIN_UNITS: u64 = 10_000_000_000;
 const FEE_UNITS: u64 = 12_000;
 /// Smallest change that can pay the fee and two outputs above dust.
 const SPENDABLE_UNITS_MIN: u64 = 2 * FEE_UNITS;
 const LONG_MEMO_BYTES: usize = 140;
+/// Number of coins of the group: one for a lone payment, and one for a double spend.
+const GROUP_COINS: usize = 2;
 const BOND_UNITS: u64 = 1_000 * 100_000_000;
 
 /// Returns the bond of a validator, which it owns itself.
@@ -25,12 +27,13 @@ fn bond(scenario: &Scenario, index: usize) -> Output {
 }
 
 /// Returns the genesis of a simulated network: a bond for each validator, a coin for each payer,
-/// and the money for the bonds that are made later.
+/// the money for the bonds that are made later, and that of a group.
 pub(super) fn genesis(scenario: &Scenario, start_ms: u64) -> Genesis {
     let later = |index| coin(&key(1, index).public(), bond(scenario, index).amount.0 + FEE_UNITS);
     let bonds = (scenario.joiners..scenario.weights.len()).map(|index| bond(scenario, index));
     let coins = (0..scenario.payments + scenario.double_spends).map(|index| coin(&key(2, index).public(), COIN_UNITS));
     let outputs = bonds.chain(coins).chain((0..scenario.joiners).map(later));
+    let outputs = outputs.chain([coin(&Team::new(2, 3).key(), COIN_UNITS); GROUP_COINS]);
     Genesis { time_ms: start_ms, ..devnet("simulation", scenario.epoch_blocks, outputs) }
 }
 
@@ -77,6 +80,8 @@ pub(super) struct Workload {
     pub lone: Vec<Txid>,
     /// Payments that are valid only from rule set 2 on.
     pub long_memos: Vec<Txid>,
+    /// For each coin of the group, the payments that spend it. They are valid only from rule set 4 on.
+    pub group_spends: Vec<Vec<Txid>>,
     /// Bonds that are made and withdrawn.
     pub moves: Vec<BondMove>,
     /// Double spends. Exactly one side of each must become final.
@@ -133,8 +138,29 @@ impl Workload {
             workload.pairs.push((sides[0], sides[1]));
         }
         workload.move_bonds(&coins, scenario, chance);
+        workload.spend_as_group(&coins, scenario, chance);
         workload.outstanding = workload.submissions.len();
         workload
+    }
+
+    /// Plans the payments of a group of two of three. Two pairs sign the same payment of its first coin, and different
+    /// ones of its second.
+    fn spend_as_group(&mut self, coins: &Coins, scenario: &Scenario, chance: &mut Chance) {
+        let team = Team::new(2, 3);
+        let first = scenario.payments + scenario.double_spends + scenario.joiners;
+        for index in 0..GROUP_COINS {
+            let at_ms = chance.below(scenario.faulty_ms);
+            let mut txids = Vec::new();
+            for (side, pair) in [[0, 1], [1, 2]].iter().enumerate() {
+                let payment =
+                    pay(&key(7, 0), coins.coin(first + index), COIN_UNITS, &key(7, 1 + index * side), &coins.genesis);
+                let transaction = team.sign(&payment.body, pair, &coins.genesis);
+                txids.push(transaction.txid());
+                self.submissions.push(Submission::new(at_ms, chance.index(scenario.honest()), transaction));
+            }
+            txids.dedup();
+            self.group_spends.push(txids);
+        }
     }
 
     /// Adds an uncontested payment during the run, and returns the index of its submission.

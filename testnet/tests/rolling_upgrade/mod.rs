@@ -5,6 +5,7 @@
 //! runs the long test with the programs of a release.
 #![cfg(unix)]
 
+mod groups;
 mod wallets;
 
 use crate::support::{self, options};
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use timecoin_harness::{WAIT_TIMEOUT, command, within};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_testnet::chaos::{Fleet, Traffic, complaints};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::load::{Latency, Shape};
@@ -61,11 +63,14 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let directory = tempfile::tempdir().unwrap();
     let new = ClusterOptions { program, ..options(nodes, directory.path(), 12, Some("node.archive=true")) };
     let is_0_1_0 = released.as_ref().is_some_and(|program| run(program, &["-V"]).stdout.starts_with(b"timed 0.1."));
-    let rules_before: u64 = if is_0_1_0 { 1 } else { 2 };
+    let rules_before: u64 = match &released {
+        Some(_) if is_0_1_0 => 1,
+        Some(program) if !lacks_rule_set_3(program) => 3,
+        _ => 2,
+    };
     let mut pinned = new.clone();
     pinned.settings.push(format!("consensus.rules_max={rules_before}"));
-    // A release that knows the newest rule set is held back as well. Version 0.1.0 lacks that setting.
-    let old_settings = if is_0_1_0 { &new } else { &pinned };
+    let old_settings = if released.is_some() { &new } else { &pinned };
     let old = ClusterOptions { program: released.clone().unwrap_or(new.program.clone()), ..old_settings.clone() };
     let cluster = Cluster::start(&old).await.unwrap();
     let endpoints = cluster.endpoints().clone();
@@ -116,6 +121,7 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         assert_eq!(ask(&fleet, node, "getblockcount", json!([])).await, held["blocks"]);
         fleet.install(node, &new).await.unwrap();
     }
+    await_info(&fleet, 1, "the newest rule set", |info| info["rules"]["set"] == RuleSet::NEWEST.number()).await;
     let receipt_after = receipt(&fleet).await;
 
     traffic.stop();
@@ -140,9 +146,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
     assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
     let by_old = verify(&old.program);
-    if released.is_some_and(|program| lacks_rule_set_3(&program)) {
+    if released.is_some() {
         let refused = format!("{by_old:?}");
-        assert!(refused.contains("layout version 12"), "there is no way back after the change: {refused}");
+        assert!(refused.contains("layout version 13"), "there is no way back after the change: {refused}");
     } else {
         assert!(by_old.status.success(), "{by_old:?}");
     }

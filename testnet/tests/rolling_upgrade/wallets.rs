@@ -12,7 +12,7 @@ use timecoin_testnet::rpc::NodeClient;
 const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 const EPOCH_BLOCKS: u64 = 5;
 
-fn program(variable: &str, name: &str) -> PathBuf {
+pub(super) fn program(variable: &str, name: &str) -> PathBuf {
     PathBuf::from(std::env::var_os(variable).expect(variable)).join(name)
 }
 

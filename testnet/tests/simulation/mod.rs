@@ -3,6 +3,7 @@
 mod strangers;
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_harness::heavy;
 use timecoin_testnet::sim::seeds::{run_all, run_each};
 use timecoin_testnet::sim::{
@@ -31,14 +32,18 @@ fn the_number_of_threads_changes_nothing() {
 #[test]
 fn nothing_is_violated_under_faults() {
     let _permit = heavy();
+    let runs_with_groups = AtomicUsize::new(0);
     let sets = Mutex::new(SetFigures::default());
     let run_seed = |seed| {
         let (report, figures) = run_with_sets(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None)?;
         sets.lock().unwrap().add(figures);
+        runs_with_groups.fetch_add(usize::from(report.count(Fault::RulesChanged) >= 3), Ordering::Relaxed);
         Ok(report)
     };
     let outcome = run_each(0..60, 2, run_seed, |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
+    // Only runs that reach rule set 4 settle the payments of the group (L-13).
+    assert!(runs_with_groups.load(Ordering::Relaxed) > 5, "{runs_with_groups:?}");
     // Weights move (V-6), strangers come and go, and few runs leave the assumption (V-8).
     let sets = sets.into_inner().unwrap();
     assert!(sets.steps_up > 20 && sets.steps_down > 20 && sets.seats > 20, "{sets}");

@@ -108,6 +108,8 @@ fn a_run_is_named_if_it_halts_because_a_third_of_a_set_is_absent_v_8() {
     let _permit = heavy();
     let mut accidents = Accidents::default();
     accidents.strangers = vec![vec![Step::Start, Step::Bond(120_000), Step::Sign, Step::Wait(1), Step::Stop]];
+    // Strangers begin under the newest rules, and each further set would delay this one past the withdrawal.
+    accidents.rules_max = Some(RuleSet::PRESENCE);
     let figures = |seed| {
         let calm = Scenario::calm(seed);
         let scenario = Scenario {

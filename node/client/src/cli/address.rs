@@ -111,6 +111,9 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
             replace_private(&path, format!("{wallet}\n").as_bytes())?;
             WalletFile::WatchOnly(wallet).addresses()
         }
+        (WalletFile::WatchOnly(wallet), _) if wallet.group().is_some() => {
+            return Err(Error::input("a group has only one address, which `time-cli address` shows"));
+        }
         _ => {
             return Err(Error::input(format!("the watch-only wallet has only {known} keys; {EXPORT_AGAIN}")));
         }

@@ -5,6 +5,7 @@ use super::output::Output;
 use super::source::WalletSource;
 use crate::Error;
 use crate::exit::Exit;
+use crate::payer::groups_frozen;
 use clap::Args;
 use serde_json::json;
 use timecoin_protocol::amount::Amount;
@@ -24,6 +25,9 @@ impl BalanceArgs {
         let found = source.find(self.address.as_deref(), self.search, node, output).await?;
         let sum = found.chain.stated_balance(&found.survey)?;
         found.warn_of_lag(output);
+        if self.address.is_none() && source.read().is_ok_and(|file| file.group().is_some()) {
+            groups_frozen(&found.survey.view.info).iter().for_each(|reason| output.warn(reason));
+        }
         output.result(&json!(sum), || {
             let paid = |height| format!(", paid when the epoch ends, at block {height} or soon after");
             let free = |height| format!(", free from block {height} on");

@@ -27,7 +27,7 @@ use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::transaction::{Input, Lock, TransactionBody};
+use timecoin_protocol::transaction::{Input, Lock};
 use weight::{Remaining, Terms};
 
 /// Arguments of `bond`.
@@ -145,7 +145,9 @@ impl UnbondArgs {
         let (chain, FeeArgs { max_fee, wait, .. }) = (wallet.chain(), &self.fee);
         let to = to.map(|address| chain.owner(address)).transpose()?;
         let rate = self.fee.fee_rate.unwrap_or(fee_rate(chain.client()).await?);
-        let limits = limits(&chain.client().chain_info().await?);
+        let info = chain.client().chain_info().await?;
+        let limits = limits(&info);
+        let entry_slots = wallet.entry_slots(&info)?;
         let mut holdings = Vec::new();
         for owner in holders(&wallet).await? {
             let key = wallet.public_key(&owner).ok_or(BuildError::KeyMissing(owner))?;
@@ -162,7 +164,8 @@ impl UnbondArgs {
         for &Holding { key, validator, ref bonds } in &holdings {
             let lock = Lock::Unbonding { validator, owner: to.unwrap_or(Owner::from(&key)) };
             for bonds in bonds.chunks(limits.inputs_max.max(1)) {
-                let body = TransactionBody { signers: vec![key], ..withdrawal(bonds.to_vec(), lock, rate, &limits)? };
+                let mut body = withdrawal(bonds.to_vec(), lock, entry_slots, rate, &limits)?;
+                body.signers = vec![key];
                 check_fee(&body, max_fee.unwrap_or(fee_limit(0, 0)))?;
                 transactions.push(unsigned(body));
             }

@@ -68,8 +68,10 @@ impl<'a> DraftFile<'a> {
             let is_validator =
                 |key: &PublicKey| draft.transactions().iter().any(|transaction| is_bonded(transaction, key));
             let (validators, owners): (Vec<&PublicKey>, Vec<_>) = missing.iter().partition(|key| is_validator(key));
+            let shortfall = draft.shortfall();
+            let holder = if shortfall.is_some() { "a further member's" } else { "the wallet's" };
             let mut steps = Vec::from_iter(
-                owners.first().map(|_| format!("`time-cli sign {file}` where the wallet's keystore or --signer is")),
+                owners.first().map(|_| format!("`time-cli sign {file}` where {holder} keystore or --signer is")),
             );
             steps.extend(
                 validators
@@ -80,7 +82,8 @@ impl<'a> DraftFile<'a> {
                 draft.remarks.keystore.as_ref().map(|file| format!(" --keystore {}", quoted(&printable(file))));
             let wallet = wallet.unwrap_or_default();
             steps.push(format!("`time-cli{wallet} submit {file}` where a node is"));
-            format!("{}\n{}, not sent; next: {}", txids.join("\n"), styled(GOOD, status), steps.join(", then "))
+            let count = shortfall.map(|shortfall| format!(" ({shortfall})")).unwrap_or_default();
+            format!("{}\n{}{count}, not sent; next: {}", txids.join("\n"), styled(GOOD, status), steps.join(", then "))
         });
         Ok(())
     }

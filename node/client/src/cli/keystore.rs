@@ -1,11 +1,12 @@
 //! `time-cli wallet`: the wallet's file.
 
+use super::group::GroupArgs;
 use super::node_args::NodeArgs;
 use super::source::WalletSource;
 use super::state::counter;
 use super::succession::InheritArgs;
 use super::unfinished::move_wallet;
-use super::wallet_file::{WalletFile, exported, look_ahead, note_export};
+use super::wallet_file::{NetworkName, WalletFile, exported, look_ahead, note_export, refuse_existing};
 use crate::Error;
 use crate::balance::ADDRESSES_MAX;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
@@ -18,7 +19,7 @@ use crate::wallet::{
     ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, parse_public_key, path_text,
     replace_private,
 };
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use serde_json::json;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,8 @@ pub enum WalletCommand {
     Create(NewArgs),
     /// Make a wallet from a recovery phrase, or a watch-only one from a public key.
     Import(ImportArgs),
+    /// Make the watch-only wallet of a group, whose payments need the signatures of some of its members.
+    Group(GroupArgs),
     /// Show the wallet's details, or its recovery phrase with --phrase.
     Show(ShowArgs),
     /// List all addresses.
@@ -100,23 +103,6 @@ pub struct ShowArgs {
     phrase: bool,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum NetworkName {
-    Mainnet,
-    Testnet,
-    Devnet,
-}
-
-impl From<NetworkName> for NetworkKind {
-    fn from(name: NetworkName) -> Self {
-        match name {
-            NetworkName::Mainnet => Self::Mainnet,
-            NetworkName::Testnet => Self::Testnet,
-            NetworkName::Devnet => Self::Devnet,
-        }
-    }
-}
-
 impl WalletCommand {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         match self {
@@ -125,6 +111,7 @@ impl WalletCommand {
                 import_public_key(file, new.network.into(), source, output).await
             }
             Self::Import(args) => import(args, source, output),
+            Self::Group(args) => args.run(output),
             Self::Show(args) => show(args, source, output),
             Self::Addresses => addresses(source, output),
             Self::Export(args) => export(args, source, output).await,
@@ -133,14 +120,6 @@ impl WalletCommand {
             Self::Inherit(args) => args.run(node, source, output).await,
         }
     }
-}
-
-fn refuse_existing(file: &Path) -> Result<(), Error> {
-    // Fail before prompting for a passphrase. The write checks this again.
-    if file.exists() {
-        return Err(crate::wallet::PrivateFileError::Exists(file.to_owned()).into());
-    }
-    Ok(())
 }
 
 async fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
@@ -233,6 +212,11 @@ fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, 
     if let (Some(words), Some(fields)) = (&words, value.as_object_mut()) {
         fields.insert("mnemonic".to_owned(), json!(**words));
     }
+    let group = keystore.group();
+    if let (Some(group), Some(fields)) = (&group, value.as_object_mut()) {
+        fields.insert("need".to_owned(), json!(group.threshold().need));
+        fields.insert("members".to_owned(), json!(group.members()));
+    }
     // A watch-only wallet of one key may be that of a device.
     let is_lone_key = matches!(&keystore, WalletFile::WatchOnly(wallet) if wallet.keys.len() == 1);
     let derivation = if is_lone_key { String::new() } else { format!(", derived by SLIP-0010 from {path} on") };
@@ -242,6 +226,10 @@ fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, 
             format!("network    {}", json!(keystore.network()).as_str().unwrap_or_default()),
             format!("addresses  {count}{derivation}"),
         ];
+        if let Some(group) = &group {
+            lines.push(format!("group      {}", group.threshold()));
+            lines.extend(group.members().iter().map(|member| format!("member     {member}")));
+        }
         lines.extend(words.as_ref().map(|words| format!("phrase     {}", **words)));
         lines.join("\n")
     });

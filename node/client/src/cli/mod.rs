@@ -7,6 +7,7 @@ pub mod completions;
 mod definition;
 mod draft_file;
 mod give_up;
+mod group;
 mod history;
 mod keystore;
 mod method;

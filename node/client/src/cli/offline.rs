@@ -8,7 +8,7 @@ use super::output::Output;
 use super::parts;
 use super::paying::{Printer, amount};
 use super::source::WalletSource;
-use super::summary::{summary, sums};
+use super::summary::{paying_group, signed_members, summary, sums};
 use super::terminal::{confirm, unconfirmed};
 use super::wallet_file::owners_of;
 use crate::balance::{ADDRESSES_MAX, GAP};
@@ -80,14 +80,27 @@ impl SignArgs {
             )));
         }
         check_deadline(&draft, self.force, output)?;
-        match (source.signer(output), &self.validator_key) {
-            (Some(_), Some(_)) => return Err(Error::input("sign with --signer and with --validator-key in turn")),
-            (Some(signer), None) => {
+        let group = paying_group(&draft)?;
+        let signed_before = group.as_ref().map(|group| signed_members(&draft, group));
+        match (source.signer(output), &self.validator_key, &group) {
+            (Some(_), Some(_), _) => return Err(Error::input("sign with --signer and with --validator-key in turn")),
+            (Some(signer), None, _) => {
                 let own: Vec<Owner> = draft.transactions().iter().flat_map(|one| payers(&one.body)).collect();
                 self.approve(&draft, &own, output)?;
                 signer.sign_for_payers(&mut draft).await?;
             }
-            (None, _) => {
+            (None, None, Some(group)) => {
+                let is_member = |key: &SecretKey| group.members().contains(&key.public());
+                let mut keys = wallet_keys(&draft, source, |keys| keys.iter().any(is_member))?;
+                // The file may call another key of this wallet its validator, and spend the coins of that key.
+                keys.retain(is_member);
+                if keys.is_empty() {
+                    return Err(Error::input("this wallet is no member of the group; choose another --keystore"));
+                }
+                self.approve(&draft, &[Owner::from(&group.key())], output)?;
+                draft.sign(&keys);
+            }
+            (None, ..) => {
                 let keys = self.keys(&draft, source)?;
                 let mut signers = draft.transactions().iter().flat_map(|transaction| &transaction.body.signers);
                 if !signers.any(|signer| keys.iter().any(|key| key.public() == *signer)) {
@@ -99,6 +112,11 @@ impl SignArgs {
                 self.approve(&draft, &own, output)?;
                 draft.sign(&keys);
             }
+        }
+        if self.validator_key.is_none()
+            && group.is_some_and(|group| Some(signed_members(&draft, &group)) == signed_before)
+        {
+            output.warn("this member had signed already, and counts only once");
         }
         file.write(&draft, output).map(|()| Exit::Ok)
     }
@@ -129,22 +147,33 @@ impl SignArgs {
             }
             return Ok(vec![key]);
         }
-        if !source.is_keystore() {
-            return source.keys_outside_keystore(draft.network());
-        }
-        let keystore = source.read()?.keystore()?;
-        let (found, wanted) = (keystore.network(), draft.network());
-        if found != wanted {
-            return Err(Error::input(format!("the wallet is for {found:?}, and the payment for {wanted:?}")));
-        }
-        let (wallet, _) = source.unlock(&keystore)?;
-        let first = |count: usize| wallet.phrase.keys(found, ACCOUNT, 0..count.min(ADDRESSES_MAX) as u32);
-        // The watch-only wallet hands out addresses that the keystore does not list.
-        let near = first(wallet.keys().len() + GAP);
-        let owners = owners_of(&near);
-        let mut needed = draft.transactions().iter().flat_map(|transaction| payers(&transaction.body));
-        Ok(if needed.all(|payer| owners.contains(&payer)) { near } else { first(ADDRESSES_MAX) })
+        wallet_keys(draft, source, |keys| {
+            let owners = owners_of(keys);
+            let mut needed = draft.transactions().iter().flat_map(|transaction| payers(&transaction.body));
+            needed.all(|payer| owners.contains(&payer))
+        })
     }
+}
+
+/// Returns the wallet's first keys if they `suffice`, and otherwise all that it can have.
+fn wallet_keys(
+    draft: &Draft,
+    source: &WalletSource,
+    suffice: impl Fn(&[SecretKey]) -> bool,
+) -> Result<Vec<SecretKey>, Error> {
+    if !source.is_keystore() {
+        return source.keys_outside_keystore(draft.network());
+    }
+    let keystore = source.read()?.keystore()?;
+    let (found, wanted) = (keystore.network(), draft.network());
+    if found != wanted {
+        return Err(Error::input(format!("the wallet is for {found:?}, and the payment for {wanted:?}")));
+    }
+    let (wallet, _) = source.unlock(&keystore)?;
+    let first = |count: usize| wallet.phrase.keys(found, ACCOUNT, 0..count.min(ADDRESSES_MAX) as u32);
+    // The watch-only wallet hands out addresses that the keystore does not list.
+    let near = first(wallet.keys().len() + GAP);
+    Ok(if suffice(&near) { near } else { first(ADDRESSES_MAX) })
 }
 
 /// Warns of a payment that `wallet` has not drafted, since only its record says whether to look for an equal one.

@@ -7,7 +7,7 @@
 //! Only the command line names the program. A wallet's file or a draft may come from another person.
 
 use super::output::Output;
-use super::summary::summary;
+use super::summary::{paying_group, signed_members, summary};
 use crate::history::payers;
 use crate::host::Task;
 use crate::text::quoted;
@@ -21,6 +21,7 @@ use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
+use timecoin_protocol::group::{Group, member_digest};
 use timecoin_protocol::keys::{PublicKey, Signature, SignatureCheck, verify};
 use timecoin_protocol::transaction::spend_digest;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -61,6 +62,9 @@ impl ProgramSigner {
     /// Outputs to these addresses were shown as change. So the program must hold each of their keys, even one that has
     /// signed already. Otherwise a thief could add a coin of its own to a file, and pass its address off as ours.
     pub(super) async fn sign_for_payers(&self, draft: &mut Draft) -> Result<(), Error> {
+        if let Some(group) = paying_group(draft)? {
+            return self.sign_as_member(draft, &group).await;
+        }
         let mut signatures = BTreeMap::new();
         for transaction in draft.transactions() {
             let digest = spend_digest(&transaction.txid(), &draft.genesis());
@@ -72,6 +76,23 @@ impl ProgramSigner {
                 wanted.retain(|other| *other != key);
                 signatures.insert((key, digest), signature);
             }
+        }
+        draft.sign_with(|key, digest| signatures.get(&(*key, *digest)).copied());
+        Ok(())
+    }
+
+    /// Adds the signatures of one member to all transactions of a group, or none.
+    async fn sign_as_member(&self, draft: &mut Draft, group: &Group) -> Result<(), Error> {
+        // A program with the keys of several members takes the first that it has.
+        let signed = signed_members(draft, group);
+        let mut wanted = group.members().to_vec();
+        wanted.sort_by_key(|member| signed.contains(member));
+        let mut signatures = BTreeMap::new();
+        for transaction in draft.transactions() {
+            let digest = member_digest(&spend_digest(&transaction.txid(), &draft.genesis()), &group.key());
+            let (member, signature) = self.ask(&digest, &wanted).await?;
+            wanted = vec![member];
+            signatures.insert((member, digest), signature);
         }
         draft.sign_with(|key, digest| signatures.get(&(*key, *digest)).copied());
         Ok(())

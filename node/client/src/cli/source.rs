@@ -289,7 +289,8 @@ impl WalletSource {
         let path = Some(state.path.as_path());
         let mut wallet = match (keys, self.signer(output)) {
             (Keys::File(WalletFile::WatchOnly(file)), signer) => {
-                let wallet = Wallet::watch_only(chain, file.keys, file.addresses, path)?;
+                let group = file.group();
+                let wallet = Wallet::watch_only(chain, file.keys, file.addresses, path)?.with_group(group);
                 if let Some(signer) = signer { wallet.with_signer(Arc::new(signer)) } else { wallet }
             }
             // The money would come from another key than the one that the user has in mind.

@@ -7,9 +7,11 @@ use crate::host::Host;
 use crate::search::BIRTH;
 use crate::text::read_text;
 use crate::wallet::{ACCOUNT, Keystore, KeystoreError, UnlockedWallet, WatchOnly, read_address, replace_private};
+use clap::ValueEnum;
 use serde_json::json;
 use std::path::Path;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
+use timecoin_protocol::group::Group;
 use timecoin_protocol::keys::SecretKey;
 
 /// File in the state directory with the owners of the wallet's present and future addresses.
@@ -21,6 +23,32 @@ const EXPORTED_FILE: &str = "exported";
 pub enum WalletFile {
     Keystore(Keystore),
     WatchOnly(WatchOnly),
+}
+
+/// The value of `--network`, for a new wallet.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum NetworkName {
+    Mainnet,
+    Testnet,
+    Devnet,
+}
+
+impl From<NetworkName> for NetworkKind {
+    fn from(name: NetworkName) -> Self {
+        match name {
+            NetworkName::Mainnet => Self::Mainnet,
+            NetworkName::Testnet => Self::Testnet,
+            NetworkName::Devnet => Self::Devnet,
+        }
+    }
+}
+
+pub(super) fn refuse_existing(file: &Path) -> Result<(), Error> {
+    // Fail before prompting for a passphrase. The write checks this again.
+    if file.exists() {
+        return Err(crate::wallet::PrivateFileError::Exists(file.to_owned()).into());
+    }
+    Ok(())
 }
 
 /// Returns the owners of keys.
@@ -40,9 +68,20 @@ impl WalletFile {
     pub fn keystore(self) -> Result<Keystore, Error> {
         match self {
             Self::Keystore(keystore) => Ok(keystore),
+            Self::WatchOnly(wallet) if wallet.group().is_some() => Err(Error::input(
+                "this is a group's wallet, which has no secrets; name a member's --keystore or --signer",
+            )),
             Self::WatchOnly(_) => {
                 Err(Error::input("this wallet is watch-only, so it has no secrets; `sign` takes a --signer"))
             }
+        }
+    }
+
+    /// Returns the group, if the wallet is that of one.
+    pub fn group(&self) -> Option<Group> {
+        match self {
+            Self::Keystore(_) => None,
+            Self::WatchOnly(wallet) => wallet.group(),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::wallet::{
     BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_fee, check_target, choose_all, choose_with,
     fee_limit, format_time, unsigned,
 };
-use crate::{Chain, Error, Order, RpcFailure};
+use crate::{Chain, Error, Order};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -41,6 +41,8 @@ pub(super) struct Offer {
     turn: usize,
     pub(super) fee_rate: u64,
     pub(super) limits: Limits,
+    /// Number of signature slots that the wallet's group adds to a transaction.
+    entry_slots: usize,
 }
 
 impl Offer {
@@ -66,13 +68,21 @@ impl Chain {
         }
         Ok(coins)
     }
+}
 
+impl Wallet {
     /// Returns the prices, and the `limit` largest coins of each owner, in one round trip.
-    pub(super) async fn coins_and_prices(&self, owners: &[Owner], limit: usize) -> Result<Offer, RpcFailure> {
-        let turn = self.client().turn();
-        let (view, pages, fee_rate) = self.client().outputs_and_fee_rate(&self.addresses(owners), limit).await?;
-        self.ensure_same_network(&view)?;
-        let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits: limits(&view.info) };
+    pub(super) async fn coins_and_prices(&self, owners: &[Owner], limit: usize) -> Result<Offer, Error> {
+        let turn = self.chain.client().turn();
+        let (view, pages, fee_rate) =
+            self.chain.client().outputs_and_fee_rate(&self.chain.addresses(owners), limit).await?;
+        self.chain.ensure_same_network(&view)?;
+        #[cfg(not(target_family = "wasm"))]
+        let entry_slots = self.entry_slots(&view.info)?;
+        #[cfg(target_family = "wasm")]
+        let entry_slots = 0;
+        let limits = limits(&view.info);
+        let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits, entry_slots };
         let mut seen = BTreeSet::new();
         for (owner, page) in owners.iter().zip(pages) {
             let page = page?;
@@ -82,9 +92,7 @@ impl Chain {
         }
         Ok(offer)
     }
-}
 
-impl Wallet {
     /// Returns the fee that an order would cost now, without the addition for an [id](Order::id). Nothing
     /// is signed.
     ///
@@ -153,7 +161,7 @@ impl Wallet {
             owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
             owners.sort();
             owners.dedup();
-            let offer = self.chain.coins_and_prices(&owners, count).await?;
+            let offer = self.coins_and_prices(&owners, count).await?;
             let suffices = |target| choose_with(None, &offer.free(run, reserved), target).is_ok();
             if asked >= count.min(funded.len()) || target(run.order, &run.order.outputs, &offer).is_ok_and(suffices) {
                 return Ok(Offer { is_whole: offer.is_whole && funded.len() <= asked, ..offer });
@@ -365,7 +373,8 @@ fn add_salt(run: &Run<'_>, body: &mut TransactionBody, fee_max: Amount, limits: 
 pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
     let limits = offer.limits;
     let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
-    let target = Target { outputs, memo: &order.memo, more_signers: order.cosigner().iter().len(), fee_rate, limits };
+    let more_signers = order.cosigner().iter().len();
+    let target = Target { outputs, memo: &order.memo, more_signers, entry_slots: offer.entry_slots, fee_rate, limits };
     // The messages of these errors name the limits of the first rule set.
     check_target(target).map_err(|error| {
         Error::Limit(match error {

@@ -45,7 +45,7 @@ impl Derived {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Keyring {
     derived: Mutex<Derived>,
     /// Number of keys that were in use when the wallet was opened.
@@ -53,6 +53,9 @@ pub(super) struct Keyring {
     /// Source of further keys, which a copy of the wallet may have used.
     pub(super) phrase: Option<(Phrase, NetworkKind)>,
     pub(super) signer: Option<Arc<dyn Signer>>,
+    /// The members behind the only key, if that is a group's.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) group: Option<timecoin_protocol::group::Group>,
 }
 
 impl Keyring {
@@ -64,20 +67,20 @@ impl Keyring {
                 derived.add_secret(key);
             }
         }
-        Self { listed: derived.owners.len(), derived: Mutex::new(derived), phrase: None, signer: None }
+        Self { listed: derived.owners.len(), derived: Mutex::new(derived), ..Self::default() }
     }
 
     pub(super) fn of_public(keys: Vec<PublicKey>, in_use: usize) -> Self {
         let mut derived = Derived::default();
         keys.into_iter().for_each(|key| derived.add(key));
-        Self { listed: in_use.max(1), derived: Mutex::new(derived), phrase: None, signer: None }
+        Self { listed: in_use.max(1), derived: Mutex::new(derived), ..Self::default() }
     }
 
     /// Returns a keyring that knows only addresses.
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn of_owners(owners: Vec<Owner>, listed: usize) -> Self {
         let derived = Derived { owners, ..Derived::default() };
-        Self { listed, derived: Mutex::new(derived), phrase: None, signer: None }
+        Self { listed, derived: Mutex::new(derived), ..Self::default() }
     }
 
     /// Returns the keys, after deriving `count` of them if that is possible.
@@ -159,6 +162,11 @@ impl Keyring {
             if txids(draft) != asked {
                 return Err(Error::input("the signer changed the payment; nothing was sent"));
             }
+        }
+        if let Some(shortfall) = draft.shortfall() {
+            return Err(Error::input(format!(
+                "the group's payment has {shortfall}; nothing was sent. Write it into a file with --unsigned FILE"
+            )));
         }
         match draft.missing().first() {
             None => Ok(()),

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `queue` | the order of calls that run at once |
 //! | `keys`, `wallet` | keys, addresses and money |
+//! | `group` | the members of a group, and whether it can pay |
 //! | `step` | the state of one call, and its next steps |
 //! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
 //! | `funding` | coins and the transaction |
@@ -23,6 +24,8 @@ mod adoption;
 mod copies;
 mod earlier;
 mod funding;
+#[cfg(not(target_family = "wasm"))]
+mod group;
 mod keys;
 mod live;
 #[cfg(not(target_family = "wasm"))]
@@ -40,6 +43,8 @@ mod wallet;
 
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use copies::Copies;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use group::{group_rules, groups_frozen};
 pub use keys::Signer;
 pub(crate) use live::PayFailure;
 #[cfg(not(target_family = "wasm"))]

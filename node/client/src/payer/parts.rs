@@ -40,7 +40,7 @@ fn change(transaction: &Transaction, payees: usize) -> Option<Coin> {
 
 impl Wallet {
     pub(crate) async fn prices(&self) -> Result<Prices, Error> {
-        Ok(Prices(self.chain.coins_and_prices(&[], 1).await?))
+        Ok(Prices(self.coins_and_prices(&[], 1).await?))
     }
 
     /// Returns unsigned transactions for the orders after `order`, whose draft is `first`. Each spends the change of the

@@ -123,7 +123,13 @@ impl Wallet {
     pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {
         let name = Some(self.chain.genesis().name.clone());
         let remarks = Remarks { name, keystore: self.keystore.clone(), deadline_ms: None };
-        Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions, remarks)
+        #[cfg_attr(target_family = "wasm", expect(unused_mut, reason = "the JavaScript package has no groups"))]
+        let mut draft = Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions, remarks);
+        #[cfg(not(target_family = "wasm"))]
+        if let Some(group) = &self.keys.group {
+            draft.name_members(group);
+        }
+        draft
     }
 
     async fn pay_after_merging(&self, run: &mut Run<'_>, observer: &mut impl Observer) -> Result<Paid, Error> {

@@ -26,7 +26,7 @@ impl Wallet {
     pub(crate) async fn sweep(&self, order: &Order, draft: Draft, bytes_max: usize) -> Result<Draft, Error> {
         let Some(drafted) = draft.transactions().first() else { return Ok(draft) };
         let mut coins = self.coins().await?;
-        let offer = self.chain.coins_and_prices(&[], 1).await?;
+        let offer = self.coins_and_prices(&[], 1).await?;
         let mut open = self.journal.lock().await?;
         let Some(mut record) = open.take(|record| record.is_idle() && record.has(drafted.txid())) else {
             return Err(Error::Busy);

@@ -85,6 +85,11 @@ impl Chain {
         if wanted != genesis {
             return Err(Error::input(format!("the payment is for the network {wanted}, and the node is on {genesis}")));
         }
+        if let Some(shortfall) = draft.shortfall() {
+            return Err(Error::input(format!(
+                "the group's payment has {shortfall}; another member must add one with `time-cli sign`"
+            )));
+        }
         match draft.missing().first() {
             None => Ok(draft.transactions()),
             Some(key) => Err(Error::input(format!(
@@ -244,7 +249,7 @@ impl Wallet {
 
     /// Returns the transaction that spends an attempt's coins back, for at least the same fee.
     async fn cancellation(&self, attempt: &Transaction, fee_rate: Option<u64>) -> Result<Transaction, Error> {
-        let offer = self.chain.coins_and_prices(&[], 1).await?;
+        let offer = self.coins_and_prices(&[], 1).await?;
         let (payers, sum) = (payers(&attempt.body), attempt.body.input_sum().unwrap_or_default());
         let signers = attempt.body.signers.iter().filter(|key| payers.contains(&Owner::from(*key))).copied().collect();
         let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };

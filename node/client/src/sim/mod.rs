@@ -7,7 +7,8 @@
 //! that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
 //! Each seed then runs [`copies`], in which the wallet has backups and copies, and [`stake`], in which it bonds and is
-//! slashed. Every fourth ends with [`restores`], in which a large wallet is restored without its old blocks.
+//! slashed. Every fourth goes on with [`restores`], in which a large wallet is restored without its old blocks, and every
+//! fourth ends with the half-signed drafts of [`groups`].
 //!
 //! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
 //! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no
@@ -18,6 +19,7 @@
 //! ```
 
 mod copies;
+mod groups;
 mod host;
 mod ledger;
 mod node;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use timecoin_protocol::address::{Owner, parse_any_address};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::keys::{Signed, verify};
 use timecoin_protocol::transaction::{Input, Output, Transaction, TransactionBody};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -211,9 +212,10 @@ impl<'a> Server<'a> {
         let blocks = if self.node.overstates_tip || self.lies("height invented", 8) { tip + 1_000 } else { tip };
         let (ledger, zeros) = (&self.state.ledger, "0".repeat(64));
         let mut rules = json!(timecoin_protocol::rules::RuleSet::NEWEST.limits());
-        ["set", "block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"]
+        ["block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"]
             .iter()
             .for_each(|name| rules[name] = json!(1));
+        rules["set"] = json!(timecoin_protocol::rules::RuleSet::NEWEST);
         rules["inputs_max"] = json!(self.node.inputs_max);
         let mut info = json!({
             "chain": "devnet", "name": "", "genesis_hash": ledger.hash, "blocks": blocks, "first_block": self.node.first_block,
@@ -397,9 +399,14 @@ impl<'a> Server<'a> {
 
     fn send(&mut self, transaction: Transaction) -> Outcome {
         let (txid, now_ms) = (transaction.txid(), self.state.now_ms());
-        self.state.check(transaction.signatures.iter().all(|signature| signature.0 != [0; 64]), || {
-            format!("{txid} is unsigned")
-        });
+        let is_signed = if transaction.has_entries() {
+            let mut checks = Vec::new();
+            transaction.signature_checks(&self.state.ledger.hash, &mut checks);
+            checks.iter().all(verify)
+        } else {
+            transaction.signatures.iter().all(|signature| signature.0 != [0; 64])
+        };
+        self.state.check(is_signed, || format!("{txid} is unsigned"));
         if self.lies("hoarded", 2) {
             let delay_ms = [500, 8_000, 20_000, 4_000_000][self.state.below(4) as usize];
             self.state.ledger.travelling.push((now_ms + delay_ms, None, transaction));

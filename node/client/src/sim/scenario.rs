@@ -48,6 +48,9 @@ pub fn run(seed: u64) -> Outcome {
         if world.one_in(4) {
             Box::pin(super::restores::run(&world)).await;
         }
+        if world.one_in(4) {
+            Box::pin(super::groups::run(&world)).await;
+        }
     }));
     let mut state = world.state();
     Outcome { violation: state.violation.take(), events: std::mem::take(&mut state.events) }

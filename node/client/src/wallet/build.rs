@@ -115,6 +115,7 @@ impl Plan<'_> {
             outputs: std::slice::from_ref(&output),
             memo,
             more_signers,
+            entry_slots: 0,
             fee_rate: self.fees.rate,
             limits: *RuleSet::FIRST.limits(),
         };
@@ -161,13 +162,14 @@ pub fn withdraw(
     genesis: &GenesisHash,
 ) -> Result<Transaction, BuildError> {
     let lock = Lock::Unbonding { validator, owner: Owner::from(&owner.public()) };
-    sign(withdrawal(bonds, lock, fees.rate, RuleSet::FIRST.limits())?, &[owner], fees, genesis)
+    sign(withdrawal(bonds, lock, 0, fees.rate, RuleSet::FIRST.limits())?, &[owner], fees, genesis)
 }
 
 /// Returns the withdrawal of one owner's bonds into `lock`, without its signer.
 pub(crate) fn withdrawal(
     bonds: Vec<Input>,
     lock: Lock,
+    entry_slots: usize,
     rate: u64,
     limits: &Limits,
 ) -> Result<TransactionBody, BuildError> {
@@ -176,7 +178,7 @@ pub(crate) fn withdrawal(
     let output = |amount| Output { amount, lock };
     let whole = TransactionBody { inputs: bonds, outputs: vec![output(sum)], memo: Vec::new(), signers: Vec::new() };
     // Subtracting the fee never lengthens the amount's encoding.
-    let fee = limits.fee_at(rate, signed_len(whole.clone(), 1), whole.new_outputs());
+    let fee = limits.fee_at(rate, signed_len(whole.clone(), 1, entry_slots), whole.new_outputs());
     let left = sum.checked_sub(fee).filter(|left| left.units() >= limits.unbonding_units_min);
     Ok(TransactionBody { outputs: vec![output(left.ok_or(BuildError::NothingLeft)?)], ..whole })
 }

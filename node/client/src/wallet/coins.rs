@@ -38,10 +38,10 @@ impl Coin {
     }
 }
 
-/// Returns the size of `body` once signed by `signers` keys, in bytes.
-pub(crate) fn signed_len(mut body: TransactionBody, signers: usize) -> usize {
+/// Returns the size of `body` once signed by `signers` keys, with `entry_slots` further slots for a group, in bytes.
+pub(crate) fn signed_len(mut body: TransactionBody, signers: usize, entry_slots: usize) -> usize {
     body.signers = vec![PublicKey([0; 32]); signers];
-    encoded_len(&Transaction::new(body, vec![Signature([0; 64]); signers]))
+    encoded_len(&Transaction::new(body, vec![Signature([0; 64]); signers + entry_slots]))
 }
 
 /// An error from coin selection.
@@ -98,6 +98,8 @@ pub struct Target<'a> {
     pub memo: &'a [u8],
     /// Number of signers besides the coins' owners, such as a bond's validator.
     pub more_signers: usize,
+    /// Number of signature slots beyond one for each signer, which a group's entry takes.
+    pub entry_slots: usize,
     /// Fee rate, in units per priced byte (L-5).
     pub fee_rate: u64,
     /// The limits and prices in force.
@@ -219,7 +221,7 @@ fn size(coins: &[Coin], target: Target<'_>, change: bool) -> usize {
     owners.sort_unstable();
     owners.dedup();
     let body = TransactionBody { inputs, outputs, memo: target.memo.to_vec(), signers: Vec::new() };
-    signed_len(body, owners.len().saturating_add(target.more_signers))
+    signed_len(body, owners.len().saturating_add(target.more_signers), target.entry_slots)
 }
 
 #[cfg(test)]
@@ -240,7 +242,14 @@ mod tests {
         let outputs = [Output { amount: Amount(units), lock: Lock::Address(Owner([1; 20])) }];
         choose(
             coins,
-            Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate, limits: *RuleSet::FIRST.limits() },
+            Target {
+                outputs: &outputs,
+                memo: b"",
+                more_signers: 0,
+                entry_slots: 0,
+                fee_rate,
+                limits: *RuleSet::FIRST.limits(),
+            },
         )
     }
 
@@ -282,7 +291,7 @@ mod tests {
         let mut limits = *RuleSet::FIRST.limits();
         (limits.priced_bytes_min, limits.priced_bytes_per_new_output) = (2_000, 30_000);
         let outputs = [Output { amount: Amount(50_000), lock: Lock::Address(Owner([1; 20])) }];
-        let target = Target { outputs: &outputs, memo: b"", more_signers: 0, fee_rate: 2, limits };
+        let target = Target { outputs: &outputs, memo: b"", more_signers: 0, entry_slots: 0, fee_rate: 2, limits };
         assert_eq!(choose(&[coin(0, 900_000, 1)], target).unwrap().fee, Amount(64_000));
     }
 

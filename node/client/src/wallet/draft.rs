@@ -9,17 +9,22 @@ use std::fmt;
 use std::str::FromStr;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::codec::encode;
+use timecoin_protocol::group::{ABSENT, Entry, member_digest, slot_count};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey, Signature, SignatureCheck, verify};
 use timecoin_protocol::transaction::{Transaction, TransactionBody, spend_digest};
 
-/// Version of the format.
+/// Version of the format, unless a group signs.
 const VERSION: u32 = 1;
-/// The placeholder for a missing signature.
-const MISSING: Signature = Signature([0; 64]);
+/// Version of a file with the entries of groups. Earlier programs then name the version, and not damage.
+const VERSION_GROUPS: u32 = 2;
+/// Whether this build reads the drafts of groups. The JavaScript package has no room for that.
+const HAS_GROUPS: bool = cfg!(not(target_family = "wasm"));
 
 /// Transactions with some or all of their signatures. Inputs state their amounts, so a signer can
 /// show the fee without a node.
+///
+/// A group's entry holds only valid signatures. A damaged one would spoil the payment even if enough others are there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Draft {
     network: NetworkKind,
@@ -52,8 +57,20 @@ struct Stored {
 
 /// Returns a body as a transaction of its final size and txid, without valid signatures.
 pub(crate) fn unsigned(body: TransactionBody) -> Transaction {
-    let signatures = vec![MISSING; body.signers.len()];
+    let signatures = vec![ABSENT; body.signers.iter().map(slot_count).sum()];
     Transaction::new(body, signatures)
+}
+
+fn entry_in(signer: &PublicKey, slots: &[Signature]) -> Option<Entry> {
+    if HAS_GROUPS { Entry::read(signer, slots) } else { None }
+}
+
+fn is_valid(key: &PublicKey, digest: [u8; 32], signature: Signature) -> bool {
+    signature != ABSENT && verify(&SignatureCheck { key: *key, digest, signature })
+}
+
+fn version_for(transactions: &[Transaction]) -> u32 {
+    if transactions.iter().any(Transaction::has_entries) { VERSION_GROUPS } else { VERSION }
 }
 
 impl Draft {
@@ -84,15 +101,21 @@ impl Draft {
         &self.transactions
     }
 
-    /// Returns the keys whose signatures are missing or invalid.
+    /// Returns the keys whose signatures are missing or invalid. For a group with too few, these are all members that
+    /// have not signed.
     #[must_use]
     pub fn missing(&self) -> BTreeSet<PublicKey> {
         let mut missing = BTreeSet::new();
         for transaction in &self.transactions {
             let digest = spend_digest(&transaction.txid(), &self.genesis);
-            for (&key, &signature) in transaction.body.signers.iter().zip(&transaction.signatures) {
-                if signature == MISSING || !verify(&SignatureCheck { key, digest, signature }) {
-                    missing.insert(key);
+            for (signer, slots) in transaction.slots_by_signer() {
+                match (entry_in(signer, slots), slots) {
+                    (Some(entry), _) if entry.is_complete() => {}
+                    (Some(entry), _) => {
+                        missing.extend(entry.group().members().iter().filter(|key| entry.signature_of(key).is_none()));
+                    }
+                    (None, [signature]) if is_valid(signer, digest, *signature) => {}
+                    (None, _) => _ = missing.insert(*signer),
                 }
             }
         }
@@ -102,7 +125,34 @@ impl Draft {
     /// Returns whether any signature has been added.
     #[must_use]
     pub fn has_signatures(&self) -> bool {
-        self.transactions.iter().flat_map(|transaction| &transaction.signatures).any(|signature| *signature != MISSING)
+        self.transactions.iter().flat_map(Transaction::slots_by_signer).any(|(signer, slots)| {
+            match entry_in(signer, slots) {
+                Some(entry) => entry.signed().next().is_some(),
+                None => slots.iter().any(|signature| *signature != ABSENT),
+            }
+        })
+    }
+
+    /// Returns the number of signatures of a group that has too few, as a text.
+    pub(crate) fn shortfall(&self) -> Option<String> {
+        let entries = self.transactions.iter().flat_map(Transaction::slots_by_signer);
+        let entry = entries.filter_map(|(signer, slots)| entry_in(signer, slots)).find(|entry| !entry.is_complete())?;
+        Some(format!("{} of {} signatures", entry.signed().count(), entry.group().threshold().need))
+    }
+
+    /// Writes a group's members into the blank entries of [`unsigned`].
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn name_members(&mut self, group: &timecoin_protocol::group::Group) {
+        let key = group.key();
+        let blank = Entry::new(group.clone(), |_| ABSENT).slots();
+        for transaction in &mut self.transactions {
+            let mut signatures = Vec::new();
+            for (signer, slots) in transaction.slots_by_signer() {
+                let is_blank = *signer == key && slots.len() == blank.len() && Entry::read(signer, slots).is_none();
+                signatures.extend_from_slice(if is_blank { &blank } else { slots });
+            }
+            *transaction = Transaction::new(transaction.body.clone(), signatures);
+        }
     }
 
     /// Adds the signatures of those `keys` that the transactions need. It checks nothing else.
@@ -110,12 +160,25 @@ impl Draft {
         self.sign_with(|signer, digest| keys.iter().find(|key| key.public() == *signer).map(|key| key.sign(digest)));
     }
 
-    /// Adds the signatures that `sign` returns for a key and a digest.
+    /// Adds the signatures that `sign` returns for a key and a digest. It is asked for each member of a group.
     pub fn sign_with(&mut self, mut sign: impl FnMut(&PublicKey, &[u8; 32]) -> Option<Signature>) {
         for transaction in &mut self.transactions {
             let digest = spend_digest(&transaction.txid(), &self.genesis);
-            let pairs = transaction.body.signers.iter().zip(&transaction.signatures);
-            let signatures = pairs.map(|(signer, known)| sign(signer, &digest).unwrap_or(*known)).collect();
+            let mut signatures = Vec::new();
+            for (signer, slots) in transaction.slots_by_signer() {
+                match (entry_in(signer, slots), slots) {
+                    (Some(known), _) => {
+                        let digest = member_digest(&digest, signer);
+                        let entry = Entry::new(known.group().clone(), |member| {
+                            let mut offered = sign(member, &digest).into_iter().chain(known.signature_of(member));
+                            offered.find(|signature| is_valid(member, digest, *signature)).unwrap_or(ABSENT)
+                        });
+                        signatures.extend(entry.slots());
+                    }
+                    (None, [known]) => signatures.push(sign(signer, &digest).unwrap_or(*known)),
+                    (None, _) => signatures.extend_from_slice(slots),
+                }
+            }
             *transaction = Transaction::new(transaction.body.clone(), signatures);
         }
     }
@@ -125,7 +188,7 @@ impl fmt::Display for Draft {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let transactions = self.transactions.iter().map(|transaction| hex::encode(encode(transaction))).collect();
         let stored = Stored {
-            draft: VERSION,
+            draft: version_for(&self.transactions),
             network: self.network,
             genesis: self.genesis,
             transactions,
@@ -142,18 +205,24 @@ impl FromStr for Draft {
         let damaged = || Error::input("this is not a payment file of --unsigned, or it is damaged");
         let Stored { draft, network, genesis, transactions, remarks } =
             serde_json::from_str(text).map_err(|_| damaged())?;
-        if draft != VERSION {
-            return Err(Error::input(format!("the payment file has version {draft}; this program reads {VERSION}")));
+        let newest = if HAS_GROUPS { VERSION_GROUPS } else { VERSION };
+        if !(VERSION..=newest).contains(&draft) {
+            return Err(Error::input(format!("the payment file has version {draft}; this program reads {newest}")));
         }
-        let is_sound =
-            |transaction: &Transaction| transaction.body.fee().is_some() && !transaction.body.signers.is_empty();
+        let is_sound = |transaction: &Transaction| {
+            let is_readable =
+                |(signer, slots): (_, &[Signature])| slots.len() == 1 || entry_in(signer, slots).is_some();
+            transaction.body.fee().is_some()
+                && !transaction.body.signers.is_empty()
+                && transaction.slots_by_signer().all(is_readable)
+        };
         let transactions: Option<Vec<_>> = transactions.iter().map(|text| from_hex(text).filter(is_sound)).collect();
-        Ok(Self {
-            network,
-            genesis,
-            transactions: transactions.filter(|all| !all.is_empty()).ok_or_else(damaged)?,
-            remarks,
-        })
+        let transactions = transactions.filter(|all| !all.is_empty()).ok_or_else(damaged)?;
+        let mut draft = Self { network, genesis, transactions, remarks };
+        if HAS_GROUPS && version_for(&draft.transactions) == VERSION_GROUPS {
+            draft.sign_with(|_, _| None); // drops the damaged signatures of members
+        }
+        Ok(draft)
     }
 }
 

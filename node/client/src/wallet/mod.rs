@@ -60,4 +60,4 @@ pub use private_file::{
     PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,
 };
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use public_key::parse_public_key;
+pub(crate) use public_key::{check_public_key, parse_public_key};

@@ -4,6 +4,7 @@ use crate::text::{clean_text, decode};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use curve25519_dalek::edwards::CompressedEdwardsY;
+use timecoin_protocol::group::Threshold;
 use timecoin_protocol::keys::PublicKey;
 
 /// The bytes before an Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410). DER allows only this one spelling.
@@ -24,6 +25,8 @@ pub(crate) enum PublicKeyError {
     Fido,
     #[error("there are several keys; keep only one")]
     Several,
+    #[error("this is the key of a group, which has no secret, and cannot be a member of another")]
+    Group,
     #[error(
         "no secret key has this public key, so money at its address would be lost; is it a secret key, or mistyped?"
     )]
@@ -36,13 +39,21 @@ pub(crate) fn parse_public_key(bytes: &[u8]) -> Result<PublicKey, PublicKeyError
         Ok(key) => key,
         Err(_) => from_text(clean_text(&decode(bytes).map_err(|_| PublicKeyError::Unreadable)?))?,
     };
+    check_public_key(PublicKey(key))
+}
+
+/// Returns `key` if somebody can have its secret, and nobody else can sign for it.
+pub(crate) fn check_public_key(key: PublicKey) -> Result<PublicKey, PublicKeyError> {
+    if Threshold::of(&key).is_some() {
+        return Err(PublicKeyError::Group);
+    }
     // A real key is a multiple of the base point. Only one in sixteen other strings is, such as a secret key in
     // hexadecimal. And anybody could sign for a point of small order (K-2).
-    let point = CompressedEdwardsY(key).decompress().ok_or(PublicKeyError::Invalid)?;
+    let point = CompressedEdwardsY(key.0).decompress().ok_or(PublicKeyError::Invalid)?;
     if point.is_small_order() || !point.is_torsion_free() {
         return Err(PublicKeyError::Invalid);
     }
-    Ok(PublicKey(key))
+    Ok(key)
 }
 
 fn from_text(text: &str) -> Result<[u8; 32], PublicKeyError> {

@@ -12,7 +12,7 @@ mod status;
 
 use super::STOP_GRACE;
 use super::console::{self, end_line};
-use super::devnet::{Devnet, EPOCH_BLOCKS, dev_phrase};
+use super::devnet::{Devnet, dev_phrase};
 use super::failure::{Failure, Misuse};
 use super::logging;
 use super::output::Output;
@@ -33,6 +33,8 @@ use tokio_util::sync::CancellationToken;
 const DEMO_HEAD_START: Duration = Duration::from_secs(3);
 /// Default block interval, in milliseconds.
 const BLOCK_TIME_MS: u64 = 1_000;
+/// Default length of an epoch. A new network gets one rule set per epoch, and should have the newest within a minute.
+const EPOCH_BLOCKS: u64 = 15;
 /// Default number of validators.
 const VALIDATORS: u8 = 4;
 /// Time for which a temporary directory must stay away after its removal.
@@ -53,7 +55,7 @@ pub struct DevArgs {
     /// Minimum time between blocks, in milliseconds [default: 1000].
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(50..=600_000))]
     block_time: Option<u64>,
-    /// Blocks per epoch; a new validator has its full vote nine epochs after it bonds [default: 60].
+    /// Blocks per epoch; a new validator has its full vote nine epochs after it bonds [default: 15].
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: Option<u64>,
     /// Keep keys and chain in this directory, and resume an existing chain; without it, everything

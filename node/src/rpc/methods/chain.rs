@@ -1,6 +1,7 @@
 //! Blocks and the chain as a whole.
 
 use super::define::{cost, methods};
+use super::transactions::ENTRIES;
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
@@ -91,6 +92,7 @@ methods![
                 "integer|boolean",
                 "0: canonical bytes in hexadecimal; 1 (default): object with txids; 2: object with whole transactions",
             ),
+            ENTRIES,
         ],
         result: "the bytes, the block, or genesis at height 0",
         errors: &[code::NOT_FOUND, code::INVALID_PARAMETER],
@@ -294,12 +296,17 @@ fn block(context: &Context, args: &Args) -> Result<AtHeight<Block>, RpcError> {
     if context.is_public() && verbosity != Verbosity(1) {
         return Err(RpcError::not_public("a whole block", "use verbosity 1, and getrawtransaction"));
     }
+    let with_entries = args.optional(ENTRIES.name)?.unwrap_or(false);
     if verbosity == Verbosity(0) {
-        return Ok(AtHeight::Hex(hex_of(&*committed)));
+        let hex = if with_entries { hex_of(&*committed) } else { hex_of(&shape::with_short_lists(&committed)) };
+        return Ok(AtHeight::Hex(hex));
     }
     let coinbase = Transaction::new(committed.block.coinbase.clone(), Vec::new());
     let all = std::iter::once(&coinbase).chain(&committed.block.transactions);
-    let whole = |(position, transaction)| shape::transaction(transaction, context.network(), position == 0);
+    let whole = |(position, transaction)| {
+        let shaped = shape::transaction(transaction, context.network(), position == 0);
+        if with_entries { shape::with_entries(shaped, transaction) } else { shaped }
+    };
     let tx = match verbosity {
         Verbosity(1) => BlockTransactions::Txids(all.map(Transaction::txid).collect()),
         _ => BlockTransactions::Whole(all.enumerate().map(whole).collect()),

@@ -22,6 +22,11 @@ const MAX_FEE: Param = optional(
     "integer|string",
     "highest fee per transaction, in units; by default ten times the required fee, and at least 0.1 TIME",
 );
+pub(super) const ENTRIES: Param = optional(
+    "entries",
+    "boolean",
+    "true: the bytes have the members and signatures of groups, as needed to verify or resend them (default false)",
+);
 const NO_WAIT: Param = optional(
     "nowait",
     "boolean",
@@ -35,6 +40,7 @@ methods![
         params: &[
             required("txid", "string", "the transaction"),
             optional("verbose", "boolean|integer", "false (default): canonical bytes in hexadecimal; true: object"),
+            ENTRIES,
         ],
         result: "the bytes, or the transaction",
         errors: &[code::NOT_FOUND],
@@ -167,12 +173,16 @@ methods![
 ];
 
 /// Looks up a transaction in the pool or a block.
-fn find(context: &Context, txid: &Txid) -> Result<KnownTransaction, RpcError> {
+fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<KnownTransaction, RpcError> {
+    let shape = |transaction: &Transaction, is_coinbase| {
+        let shaped = shape::transaction(transaction, context.network(), is_coinbase);
+        if with_entries { shape::with_entries(shaped, transaction) } else { shaped }
+    };
     let Pinned { chain, pool, .. } = &*context.pinned();
     if let Some(entry) = pool.get(txid) {
         let location =
             Location { confirmations: 0, blockhash: None, position: None, time: None, time_ms: None, _more: () };
-        let transaction = shape::transaction(&entry.transaction, context.network(), false);
+        let transaction = shape(&entry.transaction, false);
         return Ok(KnownTransaction {
             transaction,
             status: status_name(&entry.status),
@@ -191,7 +201,7 @@ fn find(context: &Context, txid: &Txid) -> Result<KnownTransaction, RpcError> {
         time_ms: Some(time_ms),
         _more: (),
     };
-    let transaction = shape::transaction(&stored.transaction, context.network(), stored.position == 0);
+    let transaction = shape(&stored.transaction, stored.position == 0);
     Ok(KnownTransaction {
         transaction,
         status: StatusName::Committed,
@@ -203,7 +213,7 @@ fn find(context: &Context, txid: &Txid) -> Result<KnownTransaction, RpcError> {
 
 fn raw_transaction(context: &Context, args: &Args) -> Result<RawTransaction, RpcError> {
     let verbose = args.optional::<Verbosity>("verbose")?.unwrap_or(Verbosity(0));
-    let known = find(context, &args.required("txid")?)?;
+    let known = find(context, &args.required("txid")?, args.optional(ENTRIES.name)?.unwrap_or(false))?;
     Ok(match verbose {
         Verbosity(0) => RawTransaction::Hex(known.transaction.hex),
         _ => RawTransaction::Decoded(Box::new(known)),
@@ -212,7 +222,7 @@ fn raw_transaction(context: &Context, args: &Args) -> Result<RawTransaction, Rpc
 
 fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, RpcError> {
     let txid: Txid = args.required("txid")?;
-    let KnownTransaction { mut transaction, height, location, .. } = find(context, &txid)?;
+    let KnownTransaction { mut transaction, height, location, .. } = find(context, &txid, false)?;
     if let Inputs::Payment(inputs) = &mut transaction.vin {
         inputs.iter_mut().try_for_each(|input| add_owner(context, input))?;
     }

@@ -4,13 +4,13 @@ use super::folder::{InDirectory, SegmentFolder, name_of};
 use super::segment::{Stored, number_of};
 use super::segments::Segments;
 use super::table;
-use crate::store::database::schema::{self, BLOCKS_VERSION, Layout};
+use crate::store::database::schema::{self, BLOCKS_VERSION, BLOCKS_VERSION_SEGMENTS, Layout};
 use crate::store::database::{DatabaseFile, durable_write};
 use crate::store::ledger::tables::decode;
 use crate::store::{StoreError, StoreFile};
 use redb::Database;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{PoisonError, RwLock};
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::{Decode, Encode, append, encode};
@@ -19,8 +19,6 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Height;
 
-/// The rule set with whose first block a directory migrates to segments.
-const MIGRATES_WITH: RuleSet = RuleSet::PRESENCE;
 /// Number of blocks from which the size of those in the table is estimated.
 const TABLE_SAMPLES: u64 = 4_096;
 
@@ -58,8 +56,8 @@ pub struct BlockFiles {
     database: RwLock<DatabaseFile>,
     /// `None` on disks that have no folder.
     segments: Option<Segments>,
-    /// Whether new blocks go to segments.
-    is_migrated: AtomicBool,
+    /// Version of the database, which is current from [`BLOCKS_VERSION_SEGMENTS`] on.
+    version: AtomicU32,
     pub network: GenesisHash,
 }
 
@@ -76,9 +74,9 @@ impl BlockFiles {
             Layout::None => file.tried(|| table::fill(&database, network))?,
             Layout::Earlier(found) => return Err(file.other_version(found)),
         }
-        let is_migrated = schema::network_of(file, &database)?.is_some_and(|(version, _)| version >= BLOCKS_VERSION);
+        let version = schema::network_of(file, &database)?.map_or(0, |(version, _)| version);
         let segments = folder.map(|folder| Segments::new(folder, network));
-        Ok(Self { database: RwLock::new(database), segments, is_migrated: AtomicBool::new(is_migrated), network })
+        Ok(Self { database: RwLock::new(database), segments, version: AtomicU32::new(version), network })
     }
 
     /// Opens the blocks of a data directory, given its `blocks.redb`.
@@ -229,9 +227,7 @@ impl BlockFiles {
     /// Writes the consecutive blocks of one turn. They are durable when this returns.
     pub fn write(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         let Some(batch) = blocks.first().map(|first| first.block.header.height) else { return Ok(()) };
-        if blocks.iter().any(|block| RuleSet::after(&block.block.coinbase) >= Some(MIGRATES_WITH)) {
-            self.migrate()?;
-        }
+        blocks.iter().try_for_each(|block| self.raise_for(block))?;
         match self.segments().filter(|_| self.is_migrated()) {
             Some(segments) => segments.append(&encoded(blocks, Some(batch))),
             None => self.write_table(|database| table::write(database, blocks, batch)),
@@ -241,6 +237,9 @@ impl BlockFiles {
     /// Stores blocks, in ascending order, in place of damaged or missing ones.
     pub fn replace(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         let segments = self.segments().ok_or_else(|| StoreFile::Blocks.corrupt("its disk has no folder"))?;
+        if self.is_migrated() {
+            blocks.iter().try_for_each(|block| self.raise_for(block))?;
+        }
         segments.replace(&encoded(blocks, None))
     }
 
@@ -257,21 +256,37 @@ impl BlockFiles {
 
     /// Returns whether new blocks go to segments.
     pub fn is_migrated(&self) -> bool {
-        self.is_migrated.load(Ordering::Acquire)
+        self.version.load(Ordering::Acquire) >= BLOCKS_VERSION_SEGMENTS
     }
 
     /// Sends all further blocks to segments. Stored ones stay, so this is one small transaction.
     pub fn migrate(&self) -> Result<(), StoreError> {
-        if self.is_migrated() || self.segments.is_none() {
+        self.raise_to(BLOCKS_VERSION_SEGMENTS)
+    }
+
+    /// Raises the version so that programs which cannot validate this block refuse the directory (U-7). They would
+    /// take a block that they cannot decode for a damaged one.
+    pub fn raise_for(&self, block: &CommittedBlock) -> Result<(), StoreError> {
+        match RuleSet::after(&block.block.coinbase) {
+            Some(rules) if rules >= RuleSet::GROUPS => self.raise_to(BLOCKS_VERSION),
+            Some(RuleSet::PRESENCE) => self.migrate(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Raises the version to one that has segments.
+    pub fn raise_to(&self, version: u32) -> Result<(), StoreError> {
+        if self.version.load(Ordering::Acquire) >= version || self.segments.is_none() {
             return Ok(());
         }
         self.write_table(|database| {
             let transaction = durable_write(database)?;
-            schema::raise_version(&transaction, BLOCKS_VERSION)?;
+            schema::raise_version(&transaction, version)?;
             Ok(transaction.commit()?)
         })?;
-        self.is_migrated.store(true, Ordering::Release);
-        tracing::info!(version = BLOCKS_VERSION, "new blocks are stored in blocks/, which older programs cannot read");
+        if self.version.fetch_max(version, Ordering::AcqRel) < BLOCKS_VERSION_SEGMENTS {
+            tracing::info!(version, "new blocks are stored in blocks/, which older programs cannot read");
+        }
         Ok(())
     }
 

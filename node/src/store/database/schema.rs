@@ -12,8 +12,10 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::rules::RuleSet;
 
-/// Highest version of `blocks.redb`: new blocks go to the segments in `blocks/` (D-26).
-pub const BLOCKS_VERSION: u32 = 12;
+/// Highest version of `blocks.redb`: blocks may have the entries of groups (U-7).
+pub const BLOCKS_VERSION: u32 = 13;
+/// Version of `blocks.redb` from which new blocks go to the segments in `blocks/` (D-26).
+pub const BLOCKS_VERSION_SEGMENTS: u32 = 12;
 /// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs
 /// open the file for as long as they can validate it (U-7).
 pub const BLOCKS_VERSION_RULES_1: u32 = 9;

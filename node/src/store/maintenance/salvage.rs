@@ -6,7 +6,7 @@ use crate::platform::link_target;
 use crate::store::blocks::folder::name_of;
 use crate::store::blocks::segment::{PAGE_BYTES, is_index_readable};
 use crate::store::blocks::{BlockFiles, table};
-use crate::store::database::schema::{BLOCKS_VERSION, META, META_GENESIS, META_SCHEMA};
+use crate::store::database::schema::{BLOCKS_VERSION, BLOCKS_VERSION_SEGMENTS, META, META_GENESIS, META_SCHEMA};
 use crate::store::database::{DatabaseFile, Scratch, raw};
 use crate::store::directory::{failed, remove};
 use crate::store::ledger::tables::decode;
@@ -27,12 +27,12 @@ impl Maintenance {
     pub(super) fn salvage_blocks(&self, network: GenesisHash) -> Result<(), StoreError> {
         let path = link_target(&self.path(StoreFile::Blocks));
         let (old, part) = (Scratch::open(&path)?, path.with_extension("salvage"));
-        let is_migrated = old.as_ref().map_or(Ok(false), |old| is_migrated(old, network))?;
+        let version = old.as_ref().map_or(Ok(0), |old| version_of(old, network))?;
         remove(&part)?;
         let files =
             BlockFiles::in_directory(DatabaseFile::create(StoreFile::Blocks, &part)?, self.lock.dir(), network)?;
-        if is_migrated {
-            files.migrate()?;
+        if version >= BLOCKS_VERSION_SEGMENTS {
+            files.raise_to(version)?;
         }
         let copied = old.map_or(Ok(()), |old| copy_blocks(&old, &files));
         drop(files);
@@ -69,8 +69,8 @@ fn copy_readable(old: Scratch, path: &Path) -> io::Result<()> {
     new.sync_all()
 }
 
-/// Returns whether the file says that it has migrated. Refuses another network or a later version.
-fn is_migrated(old: &Scratch, network: GenesisHash) -> Result<bool, StoreError> {
+/// Returns the version that the file states, or 0. Refuses another network or a later version.
+fn version_of(old: &Scratch, network: GenesisHash) -> Result<u32, StoreError> {
     let (file, mut version) = (StoreFile::Blocks, 0);
     raw::salvage(old, META.name(), &mut |key, value| {
         if key == META_SCHEMA.as_bytes() {
@@ -84,7 +84,7 @@ fn is_migrated(old: &Scratch, network: GenesisHash) -> Result<bool, StoreError> 
             _ => Ok(()),
         }
     })?;
-    Ok(version == BLOCKS_VERSION)
+    Ok(version)
 }
 
 fn copy_blocks(old: &Scratch, files: &BlockFiles) -> Result<(), StoreError> {

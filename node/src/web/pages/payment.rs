@@ -19,6 +19,7 @@ use std::sync::Arc;
 use timecoin_api::{Cause, Step};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::Status;
+use timecoin_protocol::group::Threshold;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{Input, Lock, Output, Transaction};
 
@@ -71,6 +72,8 @@ struct Body {
     outputs: Vec<Made>,
     more_outputs: usize,
     fee: Option<Money>,
+    /// The threshold of each group that pays.
+    groups: Vec<(Id, Threshold)>,
     bytes: String,
     memo: Option<String>,
 }
@@ -202,12 +205,14 @@ fn find(context: &Reader, txid: &Txid) -> std::result::Result<Option<Found>, Rpc
     let body = &transaction.body;
     // A coinbase's input refers to no output.
     let inputs = if is_reward { Vec::new() } else { inputs(context, &transaction)? };
+    let group = |key| Some((Id::new(context.address(&Owner::from(key))), Threshold::of(key)?));
     let shown = Body {
         more_inputs: if is_reward { 0 } else { body.inputs.len().saturating_sub(PAGE_OUTPUTS_MAX) },
         inputs,
         outputs: outputs(&transaction).take(PAGE_OUTPUTS_MAX).map(|output| made(context, output)).collect(),
         more_outputs: body.outputs.len().saturating_sub(PAGE_OUTPUTS_MAX),
         fee: body.fee().filter(|_| !is_reward).map(Money),
+        groups: body.signers.iter().filter_map(group).collect(),
         bytes: count(transaction.encoded_len()),
         memo: memo_text(&body.memo).filter(|_| !is_reward).map(str::to_owned),
     };

@@ -68,7 +68,7 @@ fn the_index_leads_to_short_guides_that_begin_with_needs_and_end_with_a_check() 
     let index = manual("README.md");
     let listed = index.split("\n## ").find(|part| part.starts_with("Guides")).unwrap();
     let guides: Vec<&str> = listed.lines().filter_map(|line| line.split_once("](")?.1.strip_suffix(')')).collect();
-    assert_eq!(guides.len(), 6);
+    assert_eq!(guides.len(), 7);
     for guide in guides {
         let text = manual(guide);
         let headings: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("## ")).collect();

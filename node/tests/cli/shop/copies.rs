@@ -247,14 +247,14 @@ fn all_money_is_found_and_many_coins_are_merged_as_advised() {
         let drafted = hot(&net, &format!("send {shop} 600 --unsigned pay"));
         if drafted.code != 0 {
             let said = hot(&net, &command_in(&drafted.err, "send")).ok().err;
-            assert!(merges > 0 || said.contains("the wallet keeps 4"), "{said}");
+            assert!(!said.contains("the wallet keeps"), "{said}");
             cold("sign FILE --yes").ok();
             hot(&net, "submit FILE").ok();
             merges += 1;
         }
         drafted.code == 0
     });
-    assert!((1..=2).contains(&merges));
+    assert_eq!(merges, 1);
 }
 
 #[test]

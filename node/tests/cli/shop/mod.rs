@@ -14,6 +14,7 @@ mod connection;
 mod copies;
 mod gateway;
 mod giving_up;
+mod groups;
 mod input;
 mod kills;
 mod lies;

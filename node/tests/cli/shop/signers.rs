@@ -11,12 +11,14 @@ use timecoin_protocol::codec::encode;
 use timecoin_protocol::transaction::{Lock, Transaction, spend_digest};
 
 const PAGE: &str = include_str!("../../../docs/OFFLINE.md");
-const SIGNERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/signers");
+pub const SIGNERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/signers");
+pub const TOKEN_PROGRAMS: [&str; 7] =
+    ["python3", "ssh-add", "ssh-agent", "ssh-keygen", "pkcs11-tool", "softhsm2-util", "setsid"];
 /// A signer with the key in the file `device.key`, which OpenSSL can sign with only from a file.
 const OPENSSL: &str = "cat > digest; openssl pkeyutl -sign -rawin -inkey device.key -in digest";
 
 /// Returns a shell in the network's directory, with the variables that the manual and the signers ask for.
-fn shell(net: &Net, script: &str) -> Command {
+pub fn shell(net: &Net, script: &str) -> Command {
     let mut shell = command("bash");
     shell.args(["-euc", script]).current_dir(&net.home).env("HOME", net.home.path()).env("PATH", installed_path());
     shell.env_remove("TIME_CLI_STATE_DIR").env("TIME_CLI_RPC", net.url()).env("TIME_CLI_COOKIE", net.cookie());
@@ -26,7 +28,7 @@ fn shell(net: &Net, script: &str) -> Command {
     shell
 }
 
-fn sh(net: &Net, script: &str) -> Ran {
+pub fn sh(net: &Net, script: &str) -> Ran {
     run(&mut shell(net, script))
 }
 
@@ -54,21 +56,26 @@ fn with_device() -> Option<Net> {
     Some(net)
 }
 
+/// Makes a token with one key, and key files of OpenSSH with these `names`. Returns an ssh-agent without keys.
+pub fn start_agent_and_token(net: &Net, names: &str) -> Process {
+    let agent = Process::start(&mut shell(net, "exec ssh-agent -D -a \"$SSH_AUTH_SOCK\""));
+    until("the agent listens", || net.path("agent").exists());
+    let set_up = "mkdir tokens; echo \"directories.tokendir = $PWD/tokens\" > softhsm2.conf
+        softhsm2-util --init-token --free --label money --pin 1234 --so-pin 5678
+        pkcs11-tool --module $PKCS11_MODULE --login --pin 1234 --keypairgen --key-type EC:edwards25519 --id 01";
+    sh(net, &format!("for name in {names}; do ssh-keygen -q -t ed25519 -N '' -f $name; done; {set_up}")).ok();
+    agent
+}
+
 #[test]
 fn the_manual_pays_with_keys_in_ssh_agent_and_in_a_token() {
-    let programs = ["python3", "ssh-add", "ssh-agent", "ssh-keygen", "pkcs11-tool", "softhsm2-util", "setsid"];
-    if !has_programs(&programs) {
+    if !has_programs(&TOKEN_PROGRAMS) {
         return;
     }
     let net = Net::new();
     symlink(SIGNERS, net.path("signers")).unwrap();
-    let mut agent = Process::start(&mut shell(&net, "exec ssh-agent -D -a \"$SSH_AUTH_SOCK\""));
-    until("the agent listens", || net.path("agent").exists());
-    let set_up = "for name in login money; do ssh-keygen -q -t ed25519 -N '' -f $name; done; ssh-add login
-        mkdir tokens; echo \"directories.tokendir = $PWD/tokens\" > softhsm2.conf
-        softhsm2-util --init-token --free --label money --pin 1234 --so-pin 5678
-        pkcs11-tool --module $PKCS11_MODULE --login --pin 1234 --keypairgen --key-type EC:edwards25519 --id 01";
-    sh(&net, set_up).ok();
+    let mut agent = start_agent_and_token(&net, "login money");
+    sh(&net, "ssh-add login").ok();
     let [import_agent, import_token, pay] = scripts(section(PAGE, "Keys in devices"))[..] else { panic!("the page") };
     for (script, wallet) in [(import_agent, "agent.json"), (import_token, "token.json")] {
         sh(&net, script).ok();
@@ -161,7 +168,7 @@ fn every_paying_command_shows_the_payment_before_the_signer_runs() {
     std::fs::write(net.path("list.csv"), rows).unwrap();
     for line in [
         "send $PAYEE 1",
-        &format!("pay '{request}' --yes"),
+        &format!("pay '{request}'"),
         &format!("refund {received}"),
         "send-many list.csv --id list --yes",
         "bond 1000 --validator-key net/node-2/validator.key",

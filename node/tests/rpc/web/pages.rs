@@ -52,6 +52,17 @@ async fn every_link_leads_to_a_small_page_with_strict_headers() {
 }
 
 #[tokio::test]
+async fn the_payment_of_a_group_shows_its_threshold() {
+    let site = Site::new(Support::default()).await;
+    let by_group = timecoin_testkit::Team::new(2, 3).sign(&site.payment(0).body, &[0, 1], &site.node.view.genesis_hash);
+    for (payment, is_by_group) in [(by_group, true), (site.payment(1), false)] {
+        let txid = site.node.admit(&payment, Status::Pending);
+        let page = site.get(&format!("/payment/{txid}")).await.body;
+        assert_eq!(page.contains("needs 2 of 3 keys"), is_by_group, "{page}");
+    }
+}
+
+#[tokio::test]
 async fn a_search_leads_to_whatever_has_this_name() {
     let mut site = Site::new(Support::default()).await;
     let paid = site.payment(0);

@@ -23,7 +23,7 @@ use crate::engine::context::StepContext;
 use crate::finality::Phase;
 use crate::hash::Txid;
 use crate::keys::Verified;
-use crate::ledger::{TransactionError, Transfer, check_transfer, policy};
+use crate::ledger::{TransactionError, Transfer, check_groups, check_transfer, policy};
 use crate::transaction::{OutPoint, Transaction};
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -61,6 +61,13 @@ impl Payments {
     /// Admits transactions from a local user or from gossip, and answers the sender.
     pub fn on_transactions(&mut self, source: Source, bodies: Vec<Verified<Transaction>>, cx: &mut StepContext<'_>) {
         let origin = if matches!(source, Source::Gossip(..)) { Origin::Peer } else { Origin::User };
+        if let Source::Gossip(_, tag) = source
+            && !bodies.iter().all(|transaction| cx.chain.state.rules.can_decode(transaction))
+        {
+            // Gossip forwards whole messages, and older programs would penalize us for one that they cannot decode.
+            // Its sender may only be a block ahead (U-6).
+            return cx.effect(Effect::Verdict(tag, Verdict::Ignore));
+        }
         let (count, mut admitted_any, mut invalid) = (bodies.len(), false, 0);
         for transaction in bodies {
             let txid = transaction.txid();
@@ -196,6 +203,8 @@ impl Payments {
 
     /// Checks a transaction against the UTXO set and the outputs of the pool.
     fn check(&self, transaction: &Transaction, cx: &mut StepContext<'_>) -> Result<Transfer, Refusal> {
+        // This comes before the inputs, since a transaction that lacks one is kept as an orphan or for evidence (U-6).
+        check_groups(transaction, cx.chain.state.rules)?;
         let mut inputs = Vec::new();
         // `check_transfer` refuses longer lists, so the rest need not be read.
         for input in transaction.body.outpoints().take(cx.chain.state.rules.limits().inputs_max) {

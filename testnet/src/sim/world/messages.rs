@@ -9,6 +9,7 @@ use timecoin_node::bounds::REQUESTS_PER_PEER_MAX;
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::engine::{Destination, GossipTag, Input, PeerTag, ReplyTag, RequestId, Source, Time};
 use timecoin_protocol::keys::Verified;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::wire::{Query, Request, Response, Vote};
 
@@ -38,7 +39,7 @@ impl World {
         self.online.iter().copied().filter(|peer| *peer != of).collect()
     }
 
-    fn gossip(&mut self, from: usize, message: Message) {
+    pub(super) fn gossip(&mut self, from: usize, message: Message) {
         let envelope = Envelope::new(message, 0);
         for to in self.peers(from) {
             self.send(from, to, &envelope);
@@ -207,6 +208,15 @@ impl World {
         }
         let line = || format!("n{from} -> n{to}  {}", envelope.message.line());
         self.trace.note(self.now, (from, to, envelope.fingerprint), line);
+        let has_entries = match &envelope.message {
+            Message::Transactions(all) | Message::Answered(_, Response::Transactions(all)) => {
+                all.iter().any(|transaction| transaction.has_entries())
+            }
+            _ => false,
+        };
+        if has_entries && self.is_honest(from) && self.checks.sets.now.rules < RuleSet::GROUPS {
+            return Err(format!("node {from} passes on a group's entry before rule set 4 (U-6)"));
+        }
         let peer = PeerTag(u64::try_from(from).unwrap_or_default());
         let input = match &envelope.message {
             Message::Transactions(transactions) => {

@@ -25,7 +25,7 @@ use super::scenario::Scenario;
 use super::trace::{Print, Trace, short};
 use super::workload::{self, Workload};
 use accidents::Accident;
-use envelope::Envelope;
+use envelope::{Envelope, Message};
 use faults::NodeFault;
 use maintenance::{Command, Outage};
 use messages::{OnTheWay, Question};
@@ -329,6 +329,12 @@ impl World {
         self.after_ms(if is_final { RESUBMIT_FINAL_MS } else { RESUBMIT_MS }, Happening::Submit(index));
         let txid = submission.transaction.txid().0;
         self.trace.note(self.now, (node, txid), || format!("n{node} gets {} from its wallet", short(&txid)));
+        // A liar also gossips the group's payments, whatever the rules.
+        if submission.transaction.has_entries()
+            && let Some(liar) = self.habits.keys().next().copied()
+        {
+            self.gossip(liar, Message::Transactions(vec![Arc::new(submission.transaction.clone())]));
+        }
         let source = Source::Local(ReplyTag(self.next_tag()));
         let transaction = Verified::assume_verified(submission.transaction);
         self.receive(node, Input::Transactions(source, vec![transaction]));

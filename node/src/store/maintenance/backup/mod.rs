@@ -23,6 +23,7 @@ use source::Source;
 use std::io;
 use std::path::Path;
 use timecoin_protocol::block::CommittedBlock;
+use timecoin_protocol::codec::decode_trusted;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
@@ -227,6 +228,9 @@ impl Run<'_> {
     fn write(&mut self, files: &BlockFiles, blocks: &[Stored]) -> Result<(), StoreError> {
         let Some(segments) = files.segments().filter(|_| !blocks.is_empty()) else { return Ok(()) };
         self.check_room(SALVAGED_BYTES as u64)?;
+        // Rules only advance, so the last block that decodes has the latest.
+        let last = blocks.iter().rev().find_map(|block| decode_trusted::<CommittedBlock>(&block.bytes).ok());
+        last.map_or(Ok(()), |block| files.raise_for(&block))?;
         segments.replace(blocks)?;
         blocks.iter().for_each(|block| self.copied.insert(block.height..=block.height));
         Ok(())
