@@ -15,11 +15,11 @@ use timecoin_protocol::engine::Time;
 
 /// Window in which the driver measures its load and its waits for a processor, in milliseconds.
 const TURN_LOAD_WINDOW_MS: u64 = 100;
-/// Pause between turns, as a multiple of the driver's mean wait for a processor. With half as much,
-/// signature batches on full cores are a third smaller.
-const TURN_PAUSE_PER_WAIT: u32 = 16;
+/// Pause between turns, as a multiple of the driver's mean wait for a processor. Measured with 4 and 12, the
+/// rate and the time to finality hardly differ.
+const TURN_PAUSE_PER_WAIT: u32 = 8;
 /// Maximum pause between turns. Twice as much gives no higher rate.
-const TURN_PAUSE_MAX: Duration = Duration::from_millis(16);
+const TURN_PAUSE_MAX: Duration = Duration::from_millis(8);
 
 /// The pause between turns, and the measurements for the next one.
 #[derive(Debug, Default)]
@@ -40,10 +40,10 @@ impl Pace {
         if now < self.since.plus_ms(TURN_LOAD_WINDOW_MS) {
             return;
         }
-        // A pause must gather two further payments to be worth its delay. Only admitted payments count, so junk
+        // A shorter pause than this gathers no second payment. Only admitted payments count, so junk
         // cannot make a quiet node pause.
         let gap = Duration::from_micros(now.micros_since(self.since)).checked_div(self.payments);
-        let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= 2 * gap);
+        let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
         let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };
         let mean_wait = waits.zip(self.waits).and_then(|(waits, before)| waits.mean_since(before));
         // Going only half of the way keeps pause and load from swinging.
