@@ -131,7 +131,12 @@ impl Payout<'_> {
         let mut submitted = 0;
         for _ in 0..3 {
             self.draft().await;
-            for file in submitted..self.files.len() {
+            let mut files = Vec::from_iter(submitted..self.files.len());
+            // Cancellations are among the last files, and should often win.
+            if self.world.one_in(2) {
+                files.reverse();
+            }
+            for file in files {
                 self.sign(file, 0);
                 self.sign(file, 1);
                 self.submit(file).await;
