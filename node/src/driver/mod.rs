@@ -91,6 +91,7 @@ pub use {crate::sync as snapshots, crate::sync::Level, RecoveryQuota as Listener
 use crate::bounds::{DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX};
 use crate::clock::Clock;
 use crate::exit::Exit;
+use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::{StoreFile, WatchedFiles, forget_rescued};
 use crate::sync::hold;
 use crate::verify::lanes::{Lane, Lanes, Limits};
@@ -240,8 +241,8 @@ fn run_stages(
 
         let (executions, to_execute) = mpsc::sync_channel::<Execution>(1);
         let (results, executed) = mpsc::channel();
-        // It keeps the normal priority: on full cores, late blocks would let the pool grow, which slows payments more.
         let executing = threads::spawn(scope, "executor", queue, move || {
+            lower_priority(BEHIND_CONSENSUS); // payments go first
             for execution in to_execute {
                 let _ = results.send(execution.run());
                 // A driver with a full queue is awake.

@@ -24,7 +24,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Niceness of the threads that serve clients or write checkpoints.
+/// Niceness of the threads that serve clients, execute blocks or write checkpoints.
 pub const BEHIND_CONSENSUS: i32 = 5;
 /// Niceness of threads that should run only when the CPU is otherwise idle.
 pub const BEHIND_EVERYBODY: i32 = 19;
