@@ -25,8 +25,10 @@ pub const LEDGER_VERSION: u32 = 11;
 /// Version of a `ledger.redb` whose indexes are single tables. It stays until the operator migrates it, so that older
 /// programs still open the file.
 pub const LEDGER_VERSION_FLAT: u32 = 10;
-/// Layout version of journals and vote histories. All other versions are refused.
+/// Layout version of journals and vote histories.
 pub const JOURNAL_VERSION: u32 = 9;
+/// Version of one that has held the entry of a group (U-7). All others are refused.
+pub const JOURNAL_VERSION_GROUPS: u32 = 10;
 
 /// The table of single values in both databases.
 pub const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");

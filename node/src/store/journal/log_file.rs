@@ -6,7 +6,7 @@
 //! to this module.
 
 use crate::store::database::guard::unreadable;
-use crate::store::database::schema::JOURNAL_VERSION;
+use crate::store::database::schema::{JOURNAL_VERSION, JOURNAL_VERSION_GROUPS};
 use crate::store::{StoreError, StoreFile};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
@@ -31,8 +31,10 @@ const ENTRY_HEADER_BYTES: usize = 8 + 8 + 32;
 const GROWTH_BYTES: u64 = 256 * 1024;
 
 /// Locates the current log in the file.
-#[derive(Clone, Copy, Debug, Encode, Decode)]
+#[derive(Clone, Copy, Debug)]
 struct Head {
+    /// The layout version, which comes first in every version.
+    version: u32,
     /// Number of logs that were replaced before this one.
     generation: u64,
     /// Offset of the first entry.
@@ -46,40 +48,43 @@ impl Head {
     /// Encodes the head page: an entry holding the layout version and the head.
     fn page(&self) -> Vec<u8> {
         let mut entry = Entry::new();
-        entry.add(&JOURNAL_VERSION);
-        entry.add(self);
+        entry.add(&self.version);
+        entry.add(&(self.generation, self.start, self.key));
         whole_pages(entry.seal(self.generation, &HEAD_KEY))
     }
 }
 
-/// Values that become durable together.
+/// Values that become durable together, and the layout version that they need.
 #[derive(Debug)]
-pub(in crate::store) struct Entry(Vec<u8>);
+pub(in crate::store) struct Entry {
+    bytes: Vec<u8>,
+    pub(super) version: u32,
+}
 
 impl Entry {
     /// Creates an empty entry.
     pub(in crate::store) fn new() -> Self {
-        Self(vec![0; ENTRY_HEADER_BYTES])
+        Self { bytes: vec![0; ENTRY_HEADER_BYTES], version: JOURNAL_VERSION }
     }
 
     pub(in crate::store) fn add(&mut self, value: &impl Encode) {
-        let length_at = self.0.len();
-        self.0.extend([0; 4]);
-        codec::append(value, &mut self.0);
-        let length = u32::try_from(self.0.len() - length_at - 4).unwrap_or(u32::MAX);
-        if let Some(place) = self.0.get_mut(length_at..length_at + 4) {
+        let length_at = self.bytes.len();
+        self.bytes.extend([0; 4]);
+        codec::append(value, &mut self.bytes);
+        let length = u32::try_from(self.bytes.len() - length_at - 4).unwrap_or(u32::MAX);
+        if let Some(place) = self.bytes.get_mut(length_at..length_at + 4) {
             place.copy_from_slice(&length.to_le_bytes());
         }
     }
 
     /// Fills in the entry's number, length and checksum, and returns its bytes.
     fn seal(mut self, number: u64, key: &[u8; 32]) -> Vec<u8> {
-        let (header, content) = self.0.split_at_mut(ENTRY_HEADER_BYTES);
+        let (header, content) = self.bytes.split_at_mut(ENTRY_HEADER_BYTES);
         let length = content.len() as u64;
         let sum = checksum(key, number, length, content);
         let fields = number.to_le_bytes().into_iter().chain(length.to_le_bytes()).chain(sum);
         header.iter_mut().zip(fields).for_each(|(to, from)| *to = from);
-        self.0
+        self.bytes
     }
 
     /// Encodes this entry as a standalone file, fully covered by a checksum.
@@ -181,6 +186,11 @@ impl LogFile {
         self.next_number.saturating_sub(1)
     }
 
+    /// Returns the layout version.
+    pub(super) fn version(&self) -> u32 {
+        self.head.map_or(JOURNAL_VERSION, |head| head.version)
+    }
+
     /// Returns the size of the current log, in bytes.
     pub(in crate::store) fn bytes(&self) -> u64 {
         self.head.map_or(0, |head| self.end.saturating_sub(head.start))
@@ -193,6 +203,12 @@ impl LogFile {
     pub(in crate::store) fn append(&mut self, entry: Entry) -> Result<(), StoreError> {
         let Some(head) = self.head else { return self.replace(entry) };
         self.attempt(|file| {
+            // Older programs must refuse the file before it holds anything that they would take for damage.
+            if entry.version > head.version {
+                let raised = Head { version: entry.version, ..head };
+                file.write_head(&raised)?;
+                file.head = Some(raised);
+            }
             let bytes = file.put(entry, &head.key, file.end)?;
             file.disk.sync_data()?;
             file.took(file.end, bytes);
@@ -207,12 +223,12 @@ impl LogFile {
     /// new one.
     pub(in crate::store) fn replace(&mut self, entry: Entry) -> Result<(), StoreError> {
         self.attempt(|file| {
-            let needed = pages(entry.0.len() as u64);
+            let needed = pages(entry.bytes.len() as u64);
             // The old entries must stay intact until the new head is durable.
             let is_room_below = file.head.is_none_or(|head| ENTRIES_START + needed <= head.start);
             let start = if is_room_below { ENTRIES_START } else { file.end };
             let generation = file.head.map_or(0, |head| head.generation.wrapping_add(1));
-            let head = Head { generation, start, key: rand::random() };
+            let head = Head { version: file.version().max(entry.version), generation, start, key: rand::random() };
             let bytes = file.put(entry, &head.key, start)?;
             file.disk.sync_data()?;
             file.write_head(&head)?;
@@ -286,7 +302,7 @@ impl LogFile {
 
     /// Writes an entry without syncing, and returns its bytes without the padding.
     fn put(&mut self, entry: Entry, key: &[u8; 32], at: u64) -> io::Result<Vec<u8>> {
-        let length = entry.0.len();
+        let length = entry.bytes.len();
         let mut bytes = whole_pages(entry.seal(self.next_number, key));
         let end = at + bytes.len() as u64;
         if end > self.len {
@@ -335,7 +351,7 @@ impl LogFile {
             return Ok(Some(newest));
         }
         if self.read_at(0, OLD_MAGIC.len() as u64)?.is_some_and(|bytes| bytes == OLD_MAGIC) {
-            return Err(self.version(OLD_VERSION));
+            return Err(self.other_version(OLD_VERSION));
         }
         // The file counts as new until its first head is complete. Until then, that head's number
         // (0) and the second copy are all zeros.
@@ -352,13 +368,16 @@ impl LogFile {
         let Some((_, content)) = self.read_entry(&HEAD_KEY, at)? else { return Ok(None) };
         let mut values = content.values();
         match values.decode().map_err(|error| self.name.failed(error))? {
-            Some(JOURNAL_VERSION) => values.decode().map_err(|error| self.name.failed(error)),
-            found => Err(self.version(found.unwrap_or_default())),
+            Some(version @ (JOURNAL_VERSION | JOURNAL_VERSION_GROUPS)) => {
+                let fields = values.decode().map_err(|error| self.name.failed(error))?;
+                Ok(fields.map(|(generation, start, key)| Head { version, generation, start, key }))
+            }
+            found => Err(self.other_version(found.unwrap_or_default())),
         }
     }
 
-    const fn version(&self, found: u32) -> StoreError {
-        StoreError::OtherVersion { file: self.name, found, supported: JOURNAL_VERSION }
+    const fn other_version(&self, found: u32) -> StoreError {
+        StoreError::OtherVersion { file: self.name, found, supported: JOURNAL_VERSION_GROUPS }
     }
 
     /// Returns the entry at `at` and its number, if it is intact and belongs to this log.

@@ -8,8 +8,11 @@ pub(super) mod open_history;
 pub(super) mod replay;
 pub(super) mod retirement;
 pub(super) mod sync_times;
+#[cfg(test)]
+mod tests;
 
 use crate::store::blocks::BlockStore;
+use crate::store::database::schema::JOURNAL_VERSION_GROUPS;
 use crate::store::directory::DirectoryLock;
 use crate::store::{StoreError, StoreFile, SyncTimes};
 use history::{HistoryHead, is_own_vote};
@@ -49,6 +52,15 @@ impl<'a> NewItem<'a> {
         match record {
             Record::Block(block) => Self::Block(block.block.header.height),
             record => Self::Record(record),
+        }
+    }
+}
+
+impl<'a> From<&'a LogItem> for NewItem<'a> {
+    fn from(item: &'a LogItem) -> Self {
+        match item {
+            LogItem::Record(record) => Self::Record(record),
+            LogItem::Block(height) => Self::Block(*height),
         }
     }
 }
@@ -165,6 +177,11 @@ impl StoredJournal {
     /// Returns the number of the last entry, which is higher in the newer copy of a history (D-19).
     pub(super) const fn last_number(&self) -> u64 {
         self.file.last_number()
+    }
+
+    /// Returns the layout version.
+    pub(super) fn version(&self) -> u32 {
+        self.file.version()
     }
 
     /// Returns the size of the log, in bytes.
@@ -449,7 +466,7 @@ impl Journal for JournalFile {
 }
 
 /// An empty list of records.
-const NOTHING: [LogItem; 0] = [];
+const NOTHING: [NewItem<'static>; 0] = [];
 
 /// Decodes a log entry into its state and records.
 fn decoded(content: &Content) -> Result<(Option<JournalHead>, Vec<LogItem>), redb::Error> {
@@ -462,10 +479,15 @@ fn decoded(content: &Content) -> Result<(Option<JournalHead>, Vec<LogItem>), red
 }
 
 /// Encodes a log entry: the resulting state, then the records.
-fn entry(head: &JournalHead, items: impl IntoIterator<Item = impl Encode>) -> Entry {
+fn entry<'a>(head: &JournalHead, items: impl IntoIterator<Item = impl Into<NewItem<'a>>>) -> Entry {
     let mut entry = Entry::new();
     entry.add(head);
-    items.into_iter().for_each(|item| entry.add(&item));
+    for item in items.into_iter().map(Into::into) {
+        if matches!(item, NewItem::Record(Record::Transaction(transaction)) if transaction.has_entries()) {
+            entry.version = JOURNAL_VERSION_GROUPS;
+        }
+        entry.add(&item);
+    }
     entry
 }
 

@@ -18,6 +18,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
+use timecoin_protocol::rules::RuleSet;
 
 /// Size of the blocks that a repair or a backup copies in one batch, in bytes.
 pub(super) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
@@ -34,7 +35,7 @@ impl Maintenance {
         if version >= BLOCKS_VERSION_SEGMENTS {
             files.raise_to(version)?;
         }
-        let copied = old.map_or(Ok(()), |old| copy_blocks(&old, &files));
+        let copied = old.map_or(Ok(()), |old| copy_blocks(&old, &files)).and_then(|()| raise_for_groups(&files));
         drop(files);
         copied.inspect_err(|_| _ = remove(&part))?;
         replace(&path, &part)
@@ -48,6 +49,15 @@ impl Maintenance {
         copy_readable(old, &part).inspect_err(|_| _ = remove(&part)).map_err(failed("write", &part))?;
         replace(&path, &part)
     }
+}
+
+/// Restores the version of a directory under rule set 4, which may have been lost with the old file (U-7).
+fn raise_for_groups(files: &BlockFiles) -> Result<(), StoreError> {
+    let last = files.last().ok().flatten().and_then(|height| files.read(height).ok()?);
+    if last.is_some_and(|block| RuleSet::after(&block.block.coinbase) >= Some(RuleSet::GROUPS)) {
+        files.raise_to(BLOCKS_VERSION)?;
+    }
+    Ok(())
 }
 
 fn replace(path: &Path, new: &Path) -> Result<(), StoreError> {

@@ -82,7 +82,7 @@ impl Maintenance {
     fn log(&self) -> Result<(Option<u32>, Vec<TableUse>), StoreError> {
         let Some(journal) = self.read_journal()? else { return Ok((None, Vec::new())) };
         let log = TableUse { name: "log".to_owned(), rows: journal.items.len() as u64, bytes: journal.bytes() };
-        Ok((journal.head.is_some().then_some(StoreFile::Journal.version()), vec![log]))
+        Ok((journal.head.is_some().then_some(journal.version()), vec![log]))
     }
 
     /// Returns the version and the tables of a database. Notes its heights, and the use of `blocks/`.

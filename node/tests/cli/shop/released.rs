@@ -76,13 +76,30 @@ fn wallet_receipts_and_watcher_of_dd84637_continue() {
     run(&mut cli(&format!("--keystore wallet.json send {shop} 1"))).ok();
 }
 
-/// The network has a group's payment in its blocks. The group's wallet has drafted a list of 300 rows, which one member
-/// has signed.
-#[test]
-fn blocks_13_a_group_and_its_half_signed_list_continue() {
+/// Unpacks a network that has a group's payment in its blocks. The group's wallet has drafted a list of 300 rows, which
+/// one member has signed.
+fn with_group() -> tempfile::TempDir {
     let home = tempfile::tempdir().unwrap();
     let archive: &[u8] = include_bytes!("../../data/network-blocks-13.tar.zst");
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(&home).unwrap();
+    home
+}
+
+#[test]
+fn a_repair_finds_version_13_from_the_blocks_if_the_file_that_stated_it_is_gone_u_7() {
+    let home = with_group();
+    std::fs::remove_file(home.path().join("net/node-1/data/blocks.redb")).unwrap();
+    let db = |name: &str| {
+        let mut timed = timecoin_harness::command(env!("CARGO_BIN_EXE_timed"));
+        run(timed.args(["db", name, "--config", "net/node-1/config.toml"]).current_dir(&home)).ok().out
+    };
+    db("repair");
+    assert!(db("stats").contains("layout 13"));
+}
+
+#[test]
+fn blocks_13_a_group_and_its_half_signed_list_continue() {
+    let home = with_group();
     let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
     node.await_blocks(2);
     let try_cli = |line: &str| {
