@@ -114,6 +114,11 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
         (WalletFile::WatchOnly(wallet), _) if wallet.group().is_some() => {
             return Err(Error::input("a group has only one address, which `time-cli address` shows"));
         }
+        _ if known == 1 => {
+            return Err(Error::input(format!(
+                "the watch-only wallet has only one key, and so one address. If it is an export, {EXPORT_AGAIN}"
+            )));
+        }
         _ => {
             return Err(Error::input(format!("the watch-only wallet has only {known} keys; {EXPORT_AGAIN}")));
         }

@@ -217,18 +217,39 @@ impl SubmitArgs {
     }
 
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let (draft, wait) = (read_draft(&self.file)?, Duration::from_secs(self.wait));
-        let printer = &mut Printer::new(output);
+        let draft = read_draft(&self.file)?;
+        let mut printer = Printer::new(output);
+        let result = self.submit(&draft, &mut printer, node, source, output).await;
+        let count = draft.transactions().len();
+        if result.is_err() && (1..count).contains(&printer.reported) {
+            output.warn(&format!(
+                "{} of the file's {count} transactions went through. If the next one is rejected, repeat the command that \
+                 drafted the file, for the rest; otherwise submit this file again",
+                printer.reported
+            ));
+        }
+        result
+    }
+
+    async fn submit(
+        &self,
+        draft: &Draft,
+        printer: &mut Printer,
+        node: &NodeArgs,
+        source: &WalletSource,
+        output: Output,
+    ) -> Result<Exit, Error> {
+        let wait = Duration::from_secs(self.wait);
         // Any machine can submit, but only the wallet that made the draft has its record.
         if source.is_keystore()
             && source.keystore.is_none()
             && !source.read().is_ok_and(|file| file.network() == draft.network())
         {
             let chain = source.chain(node, output).await?;
-            self.check(&draft, &chain, output).await?;
-            warn_unless_recorded(&draft, None, output).await?;
+            self.check(draft, &chain, output).await?;
+            warn_unless_recorded(draft, None, output).await?;
             warn_of_burning(&chain, draft.transactions(), output).await;
-            let payments = chain.submit(&draft, wait, printer).await?;
+            let payments = chain.submit(draft, wait, printer).await?;
             tell_of_withdrawals(&chain, &payments, output).await;
         } else {
             let wallet = source.open_locked(node, output).await?;
@@ -237,12 +258,12 @@ impl SubmitArgs {
                 && let Some(files) = ListFiles::of_draft(&wallet, first.txid()).await?
             {
                 let list = Progress::of_saved(files).await?;
-                return Box::pin(parts::submit(list, &draft, self.again, wait, output)).await.map(|()| Exit::Ok);
+                return Box::pin(parts::submit(list, draft, self.again, wait, output)).await.map(|()| Exit::Ok);
             }
-            self.check(&draft, wallet.chain(), output).await?;
-            warn_unless_recorded(&draft, Some(&wallet), output).await?;
+            self.check(draft, wallet.chain(), output).await?;
+            warn_unless_recorded(draft, Some(&wallet), output).await?;
             warn_of_burning(wallet.chain(), draft.transactions(), output).await;
-            let payments = wallet.submit_checked(&draft, self.again, wait, printer).await?;
+            let payments = wallet.submit_checked(draft, self.again, wait, printer).await?;
             wallet.journal.flush().await;
             tell_of_withdrawals(wallet.chain(), &payments, output).await;
         }

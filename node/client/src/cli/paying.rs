@@ -201,11 +201,13 @@ pub struct Printer {
     sent: Option<(Txid, Instant)>,
     /// The earlier payments of the request or refund.
     pub earlier: Option<Earlier>,
+    /// Number of results that were printed.
+    pub reported: usize,
 }
 
 impl Printer {
     pub const fn new(output: Output) -> Self {
-        Self { output, is_refund: false, is_rest: false, id: None, sent: None, earlier: None }
+        Self { output, is_refund: false, is_rest: false, id: None, sent: None, earlier: None, reported: 0 }
     }
 }
 
@@ -256,6 +258,7 @@ impl Observer for Printer {
     }
 
     fn paid(&mut self, paid: &Paid) {
+        self.reported += 1;
         let (txid, fee) = (paid.txid, paid.body.fee().unwrap_or_default());
         let sent = self.sent.take().and_then(|(sent, at)| (sent == txid).then_some(at));
         let waited_ms = sent.map_or(0, |sent| sent.elapsed().as_millis());

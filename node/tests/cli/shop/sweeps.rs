@@ -65,6 +65,23 @@ fn cancelling_the_first_transaction_revokes_the_whole_file() {
 }
 
 #[test]
+fn a_file_whose_later_coins_were_spent_says_how_far_it_got_and_how_to_pay_the_rest() {
+    let net = Net::new();
+    let (cold, shop) = (with_coins(&net, 601), net.address(SHOP));
+    let line = format!("send {shop} all --unsigned all.json");
+    hot(&net, &line).ok();
+    cold("sign all.json --yes").ok();
+    hot(&net, &format!("send {shop} 0.5 --unsigned other.json")).ok();
+    cold("sign other.json --yes").ok();
+    hot(&net, "submit other.json").ok();
+    hot(&net, "submit all.json").fails_with("2 of the file's 3 transactions went through");
+    hot(&net, &line).ok();
+    cold("sign all.json --yes").ok();
+    hot(&net, "submit all.json").ok();
+    assert_eq!(spendable(&net), 0);
+}
+
+#[test]
 fn an_id_takes_every_coin_after_the_one_file_that_its_error_asks_for() {
     let net = Net::new();
     let (cold, shop) = (with_coins(&net, 601), net.address(SHOP));
