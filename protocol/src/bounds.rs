@@ -98,6 +98,9 @@ pub const STATUS_VOTES_MAX: usize = 32 * VALIDATORS_MAX;
 pub const STATUS_BATCHES_MAX: usize = 64;
 /// Maximum size of the vote batches in a status response, in bytes.
 pub const STATUS_BATCHES_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12). A block that is dated in
+/// the future stops the chain until then, so this bounds the harm of a faulty proposer.
+pub(crate) const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
 /// A suspended key signs again after an epoch closes with a block dated more than this many
 /// milliseconds after its last possible vote (D-15). Blocks may be dated up to 2,000 ms
 /// ahead (B-12); the rest allows for clock skew.

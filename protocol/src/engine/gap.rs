@@ -33,7 +33,7 @@ use super::payments::{Payments, Stage};
 use super::peers::Purpose;
 use super::{Engine, Ledger, PeerTag, RequestId};
 use crate::block::Header;
-use crate::bounds::{REQUEST_CERTIFICATES_MAX, STATUS_BATCHES_BYTES_MAX, STATUS_BATCHES_MAX};
+use crate::bounds::{CLOCK_DRIFT_MS_MAX, REQUEST_CERTIFICATES_MAX, STATUS_BATCHES_BYTES_MAX, STATUS_BATCHES_MAX};
 use crate::codec::encoded_len;
 use crate::finality::{Phase, VoteBatch};
 use crate::hash::Txid;
@@ -158,9 +158,12 @@ impl Gap {
     /// Closes the gap if another node has proposed the new tip since votes arrive again.
     pub fn on_block(&mut self, header: &Header, cx: &StepContext<'_>) {
         let Self::Closing(closing) = self else { return };
+        // A block from the future shows that our date is behind, and then every old block would seem new.
+        let since_gap = cx.chain.dates.system_ms(closing.since)
+            ..=cx.chain.dates.system_ms(cx.now).saturating_add(CLOCK_DRIFT_MS_MAX);
         // The second test needs no clock. The block after `level_at` may have been proposed by then, but not its child.
-        let is_later = header.time_ms >= cx.chain.dates.system_ms(closing.since)
-            || closing.level_at.is_some_and(|level| header.height > level.next());
+        let is_later =
+            since_gap.contains(&header.time_ms) || closing.level_at.is_some_and(|level| header.height > level.next());
         if is_later && !cx.signer.is_own(&header.proposer) {
             *self = Self::Closed;
         } else {

@@ -6,7 +6,7 @@ use super::jobs::{BlockJob, Frame};
 use super::rounds::{Candidate, Task};
 use crate::bft::{Event as RoundEvent, Step};
 use crate::block::{Block, CommitSignature, CompactBlock, Proposal};
-use crate::bounds::{BLOCK_TRANSACTIONS_MAX, REQUEST_CERTIFICATES_MAX};
+use crate::bounds::{BLOCK_TRANSACTIONS_MAX, CLOCK_DRIFT_MS_MAX, REQUEST_CERTIFICATES_MAX};
 use crate::engine::api::Destination;
 use crate::engine::context::StepContext;
 use crate::engine::payments::Payments;
@@ -21,9 +21,6 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12). A block that is dated in
-/// the future stops the chain until then, so this bounds the harm of a faulty proposer.
-const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
 /// Delay before a waiting candidate is revalidated, in milliseconds.
 const REVALIDATE_MS: u64 = 50;
 
