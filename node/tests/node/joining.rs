@@ -206,6 +206,8 @@ async fn peers_that_lie_or_are_silent_cost_only_their_own_share_d_21() {
     };
     let running = tokio::spawn(Arc::new(fetcher).run(CancellationToken::new()));
     let (mut penalized, mut lies) = (Vec::new(), 0);
+    // Otherwise the honest peer could complete the snapshot while the lie is still being checked.
+    let mut held_back = Vec::new();
     while let Some(Some(command)) = fetched.run_until_cancelled(sent.recv()).await {
         match command {
             Command::Request { id, peer, body, .. } => {
@@ -222,10 +224,16 @@ async fn peers_that_lie_or_are_silent_cost_only_their_own_share_d_21() {
                         answer = encode(&SnapshotPiece::Outputs(outputs));
                         requests.answered(request(id).0, answer);
                     }
+                    (SnapshotPiece::Outputs(_), Conduct::Honest) if penalized.is_empty() => {
+                        held_back.push((id, answer))
+                    }
                     _ => requests.answered(request(id).0, answer),
                 }
             }
-            Command::Penalize(peer, _) => penalized.push(peer),
+            Command::Penalize(peer, _) => {
+                penalized.push(peer);
+                held_back.drain(..).for_each(|(id, answer)| requests.answered(request(id).0, answer));
+            }
             other => panic!("{other:?}"),
         }
     }
