@@ -88,13 +88,16 @@ fn with_a_clock_that_is_ahead_the_second_block_after_a_status_closes_a_gap_p_10(
     assert!(!node.engine.has_gap());
 }
 
-/// Regression test: a node whose date was two hours behind took the first block that it fetched for a new one.
+/// Regression test: a node whose date was behind took the first block that it fetched for a new one.
 #[test]
 fn with_a_clock_that_is_behind_no_block_closes_a_gap_by_its_date_p_10() {
     let mut node = node_that(|me| turn(1) != me);
     let now = node.now;
-    node.engine.set_date_offset(now, -7_200_000);
+    node.engine.set_date_offset(now, -3_000);
     hear_again(&mut node);
+    // The height begins that much later for this node.
+    node.pass_to_block();
+    node.pass_ms(3_000);
     node.grow_to(1);
     assert!(node.engine.has_gap());
 }
