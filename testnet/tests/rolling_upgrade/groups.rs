@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_harness::http::fetch;
-use timecoin_harness::{Ran, command, installed_path, run, within};
+use timecoin_harness::{Ran, command, has_programs, installed_path, run, within};
 use timecoin_node::network::{Command, Event, NetworkConfig, listen};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::transaction::OutPoint;
@@ -84,7 +84,9 @@ async fn deal_with_group(wallet: &Path, package: Option<PathBuf>, timed: &Path) 
         await_whole_time(expected).await;
         println!("time-cli has refunded to the group");
     }
-    if let Some(package) = package {
+    if let Some(package) = package
+        && has_programs(&["node"])
+    {
         let txid = group_pays();
         let mut node = isolated("node".as_ref());
         node.args(["--input-type=module", "--eval", JAVASCRIPT]).arg(package);
@@ -162,8 +164,7 @@ async fn flood(old: &Path, new: &Path) {
 async fn the_wallets_deal_with_a_group() {
     let timed = support::timed();
     let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/client/js");
-    let package = timecoin_harness::has_programs(&["node"]).then_some(package);
-    Box::pin(deal_with_group(&timed.with_file_name("time-cli"), package, timed)).await;
+    Box::pin(deal_with_group(&timed.with_file_name("time-cli"), Some(package), timed)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
