@@ -102,12 +102,11 @@ fn blocks_13_a_group_and_its_half_signed_list_continue() {
     let home = with_group();
     let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
     node.await_blocks(2);
-    let try_cli = |line: &str| {
+    let cli = |line: &str| {
         let mut cli = time_cli(home.path(), line);
         cli.env("TIME_CLI_RPC", node.rpc()).env("TIME_CLI_COOKIE", "net/node-1/data/rpc.cookie");
-        run(cli.env("TIME_CLI_PASSPHRASE_FILE", "passphrase.txt"))
+        run(cli.env("TIME_CLI_PASSPHRASE_FILE", "passphrase.txt")).ok()
     };
-    let cli = |line: &str| try_cli(line).ok();
     let stored = cli("--json gettransaction 7e3689782d6f5ed08b9f5f296557449017f2b7012ba5c9b99fb6522cfe356a95").json();
     assert_eq!(stored["groups"][0]["need"], 2);
 
@@ -115,7 +114,7 @@ fn blocks_13_a_group_and_its_half_signed_list_continue() {
     cli("--keystore team.json submit list.json");
     let spendable = cli("--json --keystore team.json balance").json()["spendable"].as_u64().unwrap();
     assert_eq!(spendable, 99_499_987_498 - 300_000_000 - 3_014_727);
-    let again = try_cli("--keystore team.json send-many list.csv --id payroll --yes --unsigned again.json");
-    assert!(again.err.contains("paid"), "{}", again.err);
+    let again = cli("--keystore team.json send-many list.csv --id payroll --yes --unsigned again.json");
+    assert!(again.out.contains("earlier tries paid them"), "{}", again.out);
     assert!(!home.path().join("again.json").exists(), "every row is paid");
 }
