@@ -237,7 +237,7 @@ fn has_small_order(key: &PublicKey) -> bool {
     y[31] &= 0x7f; // the sign of x does not change the order
     match y {
         [0 | 1, rest @ ..] if rest == [0; 31] => true,
-        // These are p - 1, and p and p + 1, which are further encodings of 0 and 1.
+        // The values p - 1, p and p + 1. The last two are non-canonical encodings of 0 and 1.
         [0xec..=0xee, middle @ .., 0x7f] if middle == [0xff; 30] => true,
         _ => ORDER_8.contains(&y),
     }

@@ -121,7 +121,7 @@ mod tests {
         assert!(verdicts.iter().all(|count| *count > 50), "{verdicts:?}");
     }
 
-    /// Such a pair passes an equation whose coefficients are equal.
+    /// Two signatures with opposite errors would pass a batch equation whose coefficients are equal.
     #[test]
     fn two_forgeries_that_cancel_each_other_fail_k_3() {
         for other_key in [1, 2] {

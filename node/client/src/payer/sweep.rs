@@ -75,7 +75,7 @@ impl Wallet {
                         selection.change = Some(link.amount);
                         outputs.push(link);
                     }
-                    // These coins are the largest, so the others are worth even less.
+                    // The largest coins cannot pay for a link, so the smaller ones are not worth another transaction.
                     _ => {}
                 }
             }

@@ -16,7 +16,7 @@ use timecoin_protocol::transaction::{Transaction, TransactionBody, spend_digest}
 
 /// Version of the format, unless a group signs.
 const VERSION: u32 = 1;
-/// Version of a file with the entries of groups. Earlier programs then name the version, and not damage.
+/// Version of a file with the entries of groups. Earlier programs would otherwise call the file damaged.
 const VERSION_GROUPS: u32 = 2;
 /// Whether this build reads the drafts of groups. The JavaScript package has no room for that.
 const HAS_GROUPS: bool = cfg!(not(target_family = "wasm"));

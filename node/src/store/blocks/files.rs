@@ -56,7 +56,7 @@ pub struct BlockFiles {
     database: RwLock<DatabaseFile>,
     /// `None` on disks that have no folder.
     segments: Option<Segments>,
-    /// Version of the database, which is current from [`BLOCKS_VERSION_SEGMENTS`] on.
+    /// Layout version of the database. Below [`BLOCKS_VERSION_SEGMENTS`] it may lag, since the table raises it too.
     version: AtomicU32,
     pub network: GenesisHash,
 }

@@ -27,7 +27,7 @@ pub const LEDGER_VERSION: u32 = 11;
 pub const LEDGER_VERSION_FLAT: u32 = 10;
 /// Layout version of journals and vote histories.
 pub const JOURNAL_VERSION: u32 = 9;
-/// Version of one that has held the entry of a group (U-7). All others are refused.
+/// Version of a journal or vote history that has held the entry of a group (U-7).
 pub const JOURNAL_VERSION_GROUPS: u32 = 10;
 
 /// The table of single values in both databases.
