@@ -159,12 +159,17 @@ fn a_payment_that_is_sent_again_after_its_block_was_pruned_has_not_failed() {
     let bytes = ask(&node, "getrawtransaction", json!([txid]));
     let status = |node: &Node| ask(node, "gettransactionfinality", json!([txid]));
     let height = poll(|| status(&node)["height"].as_u64().ok_or("a block".to_owned()));
-    until("pruning", || ask(&node, "getblockchaininfo", json!([]))["first_block"].as_u64() > Some(height + 2));
+    let first_block = || ask(&node, "getblockchaininfo", json!([]))["first_block"].as_u64();
+    until("pruning", || first_block() > Some(height + 2));
     assert_eq!(ask(&node, "sendrawtransaction", json!([bytes]))["reason"], "committed");
     for answer in [ask(&node, "sendandwait", json!([bytes])), status(&node)] {
         assert_eq!((&answer["status"], &answer["height"]), (&json!("committed"), &json!(height)), "{answer}");
     }
 
+    // A block's index rows are removed after the block, and a stop interrupts that. They are gone once the next round of
+    // pruning has begun.
+    let after_one_round = first_block();
+    until("the next round of pruning", || first_block() > after_one_round);
     // A restart also clears the memory of recent blocks.
     node.stop("-TERM");
     let node = start(&network, "node-1", &[], &[]);
