@@ -171,7 +171,8 @@ impl Handover {
     /// [`HandoverError`] names the first mismatch.
     pub fn check(&self, genesis: &GenesisHash) -> Result<(), HandoverError> {
         let Self { block: committed, state, validators, parts, .. } = self;
-        let (block, header) = (&committed.block, &committed.block.header);
+        let block = &committed.block;
+        let header = &committed.block.header;
         if block.closing.closes() || !block.listed.is_empty() {
             return Err(HandoverError::Closing);
         }

@@ -267,7 +267,9 @@ impl TrustedSet {
         count: u64,
         mut header_at: impl FnMut(u64) -> Result<SignedHeader, E>,
     ) -> Result<Vec<SignedHeader>, E> {
-        let (mut trusted, mut path, mut passed) = (self.clone(), Vec::new(), 0);
+        let mut trusted = self.clone();
+        let mut path = Vec::new();
+        let mut passed = 0;
         while passed < count {
             let (at, next) = trusted.farthest(passed, count, &mut header_at)?;
             trusted = next.names();

@@ -87,7 +87,8 @@ fn draw(text: &mut String, left: f64, panel: &Panel) {
         panel.title
     );
     for power in low..=high {
-        let (at, name) = (y(10_f64.powi(power)), label(power));
+        let at = y(10_f64.powi(power));
+        let name = label(power);
         let right = left + PANEL;
         let _ = writeln!(text, "<line x1=\"{left}\" y1=\"{at:.1}\" x2=\"{right}\" y2=\"{at:.1}\" stroke=\"#dddddd\"/>");
         let _ = writeln!(text, "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{name}</text>", left - 6.0, at + 4.0);
@@ -102,7 +103,8 @@ fn draw(text: &mut String, left: f64, panel: &Panel) {
             let _ = writeln!(text, "<text x=\"{at:.1}\" y=\"{below}\" text-anchor=\"middle\">{position:.0}</text>");
         }
     }
-    let (middle, below) = (left + PANEL / 2.0, BOTTOM + 34.0);
+    let middle = left + PANEL / 2.0;
+    let below = BOTTOM + 34.0;
     let _ = writeln!(text, "<text x=\"{middle}\" y=\"{below}\" text-anchor=\"middle\">{}</text>", panel.along);
     for Line { color, values, .. } in &panel.lines {
         let drawn = panel.at.iter().zip(values).filter(|(_, value)| **value > 0.0);

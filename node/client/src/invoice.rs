@@ -142,7 +142,8 @@ impl Invoice {
 
     /// Polls one node.
     async fn look(&self, chain: &Chain, known: &Sightings) -> Result<(InvoiceStatus, bool), Error> {
-        let (to, memo) = (self.request.to, self.request.reference.as_bytes());
+        let to = self.request.to;
+        let memo = self.request.reference.as_bytes();
         let owners = [to];
         let query = Query { memo, ..Query::new(&owners, Extent::ALL) };
         let (listing, cutoff) = chain.list_for_request(to, self.issued_ms(), query).await?;
@@ -153,8 +154,10 @@ impl Invoice {
         let last_block_ms = last_arrival_ms.saturating_add(chain.block_delay_ms());
         // Only the chain's time closes a request, so no later payment can be in time.
         let is_over = listing.view.info.time_ms > last_block_ms;
-        let (mut txids, mut earlier) = (Vec::new(), Vec::new());
-        let (mut received, mut in_time) = (0_u64, 0_u64);
+        let mut txids = Vec::new();
+        let mut earlier = Vec::new();
+        let mut received = 0_u64;
+        let mut in_time = 0_u64;
         for sighting in sightings {
             let is_earlier = !cutoff.admits(&sighting);
             let Sighting { txid, body, proven, time_ms } = sighting;

@@ -111,7 +111,8 @@ impl Description {
         let Genesis { name, network, time_ms, params, outputs } = self.file.genesis.clone();
         let bootstrap = self.file.bootstrap.iter().map(ToString::to_string).collect();
         let checkpoints = self.file.checkpoints.iter().map(ToString::to_string).collect();
-        let (faucet, wallet) = (self.faucet.clone(), self.wallet.clone());
+        let faucet = self.faucet.clone();
+        let wallet = self.wallet.clone();
         toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs })
     }
 }

@@ -409,7 +409,8 @@ impl<'a> Checker<'a> {
 
     fn watch(&mut self, texts: &[String]) -> Vec<WatchedValidator> {
         let validators = self.list("metrics.watch", texts, watched_validator);
-        let (mut names, mut keys) = (HashSet::new(), HashSet::new());
+        let mut names = HashSet::new();
+        let mut keys = HashSet::new();
         for WatchedValidator { name, key } in &validators {
             if !names.insert(name) || !keys.insert(key) {
                 self.fault("metrics.watch", Fault::Repeated(name.clone()));

@@ -32,7 +32,9 @@ impl Listener {
 
     /// Returns whether this listener takes the address of `other`.
     fn covers(&self, other: &Self) -> bool {
-        let (ip, other_ip, port) = (self.address.ip(), other.address.ip(), self.address.port());
+        let ip = self.address.ip();
+        let other_ip = other.address.ip();
+        let port = self.address.port();
         // libp2p shares TCP ports among its listeners, and keeps IPv6 sockets off IPv4.
         let is_shared = self.key == other.key && !self.is_udp;
         let same_version = ip.is_ipv4() == other_ip.is_ipv4() || (ip.is_ipv6() && self.key != PEERS);
@@ -51,7 +53,8 @@ pub(super) fn overlaps(config: &NodeConfig, public_rpc: Option<SocketAddr>) -> V
     ];
     let servers =
         servers.into_iter().filter_map(|(key, address)| Some(Listener { key, address: address?, is_udp: false }));
-    let (mut earlier, mut faults) = (Vec::<Listener>::new(), Vec::new());
+    let mut earlier = Vec::<Listener>::new();
+    let mut faults = Vec::new();
     for listener in config.listen.iter().filter_map(Listener::for_peers).chain(servers) {
         if let Some(other) = earlier.iter().find(|other| listener.covers(other) || other.covers(&listener)) {
             faults.push((listener.key, Fault::SamePort { address: listener.address, other: other.key }));

@@ -46,7 +46,8 @@ pub(super) fn path(base: &Path, text: &str, from_environment: bool) -> Result<Pa
 /// Parses `NAME=KEY`.
 pub(super) fn watched_validator(text: &str) -> Result<WatchedValidator, Fault> {
     let parsed = text.rsplit_once('=').and_then(|(name, key)| {
-        let (name, key) = (name.trim(), key.trim().parse().ok()?);
+        let name = name.trim();
+        let key = key.trim().parse().ok()?;
         let fits = (1..=NAME_CHARS_MAX).contains(&name.chars().count());
         (fits && !name.contains(char::is_control)).then(|| WatchedValidator { name: name.to_owned(), key })
     });

@@ -71,7 +71,8 @@ impl BlockServer {
 fn response(request: BlocksRequest, block: impl Fn(Height) -> Option<Arc<CommittedBlock>>) -> Vec<u8> {
     let count = usize::try_from(request.count).unwrap_or(usize::MAX).min(REQUEST_BLOCKS_MAX);
     let mut blocks: Vec<Arc<CommittedBlock>> = Vec::new();
-    let (mut height, mut bytes) = (request.from, 0_usize);
+    let mut height = request.from;
+    let mut bytes = 0_usize;
     let rules_after = |committed: &CommittedBlock| RuleSet::after(&committed.block.coinbase);
     // A program that lacks the new rules may be unable to decode later blocks. It would drop the whole response, and never
     // learn that it must be upgraded.

@@ -89,7 +89,9 @@ impl EffectHandler {
     /// failed at once because no suitable peer is connected.
     pub fn perform(&mut self, now: Time, mut effects: Vec<Effect>) -> Vec<RequestId> {
         let mut votes = Bundle::default();
-        let (mut bundles, mut for_peers, mut answers) = (Vec::new(), Vec::new(), Vec::new());
+        let mut bundles = Vec::new();
+        let mut for_peers = Vec::new();
+        let mut answers = Vec::new();
         // Events are the bulk of a turn. Leaving them in `effects` spares copying them to another list.
         for effect in effects.extract_if(.., |effect| !matches!(effect, Effect::Event(_))) {
             match effect {

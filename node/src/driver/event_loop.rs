@@ -98,7 +98,8 @@ impl<'a> EventLoop<'a> {
             let pause = self.pace.pause();
             has_ordered = self.order_batch(&links, pause);
             self.view.is_pacing.store(pause.is_some(), Ordering::Relaxed);
-            let (begin, cpu_before) = (Instant::now(), thread_cpu_time());
+            let begin = Instant::now();
+            let cpu_before = thread_cpu_time();
             self.turn(items, &links)?;
             self.view.work.turns.observe(begin.elapsed().as_secs_f64());
             if let Some((before, after)) = cpu_before.zip(thread_cpu_time()) {

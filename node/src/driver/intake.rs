@@ -112,7 +112,8 @@ impl Intake {
     /// Queues a message for verification. Small ones are checked in one batch per turn, which
     /// costs less than waking verifiers. Large ones and any excess go to the verifiers, who work in parallel.
     fn verify(&self, job: Job) -> Result<(), Box<Job>> {
-        let (lane, bytes) = (job.lane(), job.bytes());
+        let lane = job.lane();
+        let bytes = job.bytes();
         let is_of_payments = matches!(job, Job::Votes { .. } | Job::Gossip { topic: Topic::Transactions, .. });
         // Without a free core, verifiers would only split a turn's batch, and a signature costs more in a small one.
         let lacks_cores = self.view.is_pacing.load(Ordering::Relaxed);

@@ -27,7 +27,8 @@ pub(super) fn restore(dir: Option<&Path>, genesis: &GenesisHash, consensus: &mut
     let Some(path) = dir.map(|dir| dir.join(FILE)).filter(|path| path.is_file()) else { return Ok(()) };
     let mut saved = Vec::new();
     if let Err(error) = read(&path, &mut saved) {
-        let (path, kept) = (path.display(), saved.len());
+        let path = path.display();
+        let kept = saved.len();
         tracing::warn!(%path, kept, %error, "ignoring the rest of the saved payments; their wallets can send them again");
     }
     let groups = saved.into_iter().map(|payment| vec![payment]).collect();

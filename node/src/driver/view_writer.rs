@@ -115,7 +115,8 @@ impl ViewWriter {
 
     /// Returns the arrival of the last block of `state`, which has just become the tip.
     fn arrival(&self, state: &ChainState, peer_heights: &PeerHeights) -> Arrival {
-        let (at, signers) = (Instant::now(), &state.signers.validators);
+        let at = Instant::now();
+        let signers = &state.signers.validators;
         // A validator that is a quorum by itself may have no peers to compare with.
         let is_own = is_own_quorum(signers, self.view.validator) && peer_heights.height() < Some(state.height);
         Arrival { at, made_after: if is_own { Some(at) } else { peer_heights.none_ahead_at() }, is_since_start: true }
@@ -207,7 +208,8 @@ impl ViewWriter {
                 self.queue(ViewEvent::Block(block, delta));
             }
             Event::Evidence(evidence) => {
-                let (validator, kind) = (evidence.offender(), evidence.kind());
+                let validator = evidence.offender();
+                let kind = evidence.kind();
                 let epoch = evidence.epoch();
                 tracing::warn!(target: LOG_TARGET, %validator, %kind, %epoch, "a validator signed messages that contradict each other");
                 self.view.accused.insert(validator, kind);
@@ -264,7 +266,8 @@ impl ViewWriter {
     /// then have both the payment's outputs and the inputs of its parent.
     fn status(&mut self, report: Report) {
         // Few payments have waiting children, so the list rarely needs memory.
-        let (mut first, mut due) = (Some(report), Vec::new());
+        let mut first = Some(report);
+        let mut due = Vec::new();
         while let Some((txid, status, at)) = first.take().or_else(|| due.pop()) {
             if status == Status::Final(Path::Votes)
                 && let Some(parent) = self.undecided_parent(&txid)

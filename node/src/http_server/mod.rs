@@ -42,7 +42,8 @@ pub async fn run(listener: TcpListener, router: Router, stop: CancellationToken)
 /// Like [`run`], with the share of descriptors that `visitor` has.
 pub(crate) async fn run_for(visitor: Visitor, listener: TcpListener, router: Router, stop: CancellationToken) {
     let connect = |stream| {
-        let (router, stop) = (router.clone(), stop.clone());
+        let router = router.clone();
+        let stop = stop.clone();
         async move {
             let life = timeout(Duration::from_millis(HTTP_CONNECTION_MS_MAX), stop.cancelled());
             connection(stream, router, life).await;

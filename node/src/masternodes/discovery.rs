@@ -375,7 +375,8 @@ impl ValidatorDiscovery {
 
     /// Rewrites the known peers file if it has changed. Each list stays as it is until the node knows a new one.
     async fn save(&mut self) {
-        let (own, state) = (self.view.peer_id, self.view.state.load_full());
+        let own = self.view.peer_id;
+        let state = self.view.state.load_full();
         let others = self.view.masternodes.iter().filter(|entry| entry.peer != own && state.is_validator(entry.key()));
         let mut validators: Vec<KnownPeer> =
             others.map(|entry| (entry.peer, self.believed(entry.peer, entry.addresses.clone()))).collect();
@@ -387,7 +388,8 @@ impl ValidatorDiscovery {
         if saved == self.saved {
             return;
         }
-        let (file, content) = (self.file.clone(), saved.clone());
+        let file = self.file.clone();
+        let content = saved.clone();
         match tokio::task::spawn_blocking(move || file.store(&content)).await {
             Ok(Ok(())) => self.saved = saved,
             Ok(Err(error)) => tracing::warn!(%error, "the file of known peers cannot be written"),

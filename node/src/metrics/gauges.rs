@@ -43,7 +43,9 @@ impl Gauges {
 
     /// Returns the unlabelled chain and pool metrics.
     fn numbers(&self) -> [(Family, u64); 17] {
-        let (view, state, gauges) = (&self.view, self.view.state.load(), self.view.gauges.load());
+        let view = &self.view;
+        let state = self.view.state.load();
+        let gauges = self.view.gauges.load();
         let heard = Heard::of(view);
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         let behind = view.peers_height.load(Ordering::Relaxed).saturating_sub(state.height.0);
@@ -102,7 +104,8 @@ impl Gauges {
 
     /// Returns the counts of messages dropped because a queue was full, by kind.
     fn dropped(&self) -> [(&'static str, u64); 6] {
-        let (node, swarm) = (&self.view.overload, &self.network);
+        let node = &self.view.overload;
+        let swarm = &self.network;
         [
             ("gossip", node.gossip.total() + swarm.gossip_dropped.get() + swarm.verdicts_overdue.get()),
             ("requests", node.requests.total() + swarm.requests_dropped.get()),
@@ -203,7 +206,8 @@ impl Gauges {
         let removed = self.view.state.load().offenders.len();
         let offenders = [("accused".to_owned(), self.view.accused.len()), ("removed".to_owned(), removed)];
         families.gauges(&Family::new("offenders", about), "state", offenders)?;
-        let (state, participation) = (self.view.state.load(), self.view.participation.load());
+        let state = self.view.state.load();
+        let participation = self.view.participation.load();
         let seen = participation.iter().filter(|seen| !state.validators.weight_of(&seen.key).is_seat());
         let seen = seen.filter_map(|seen| Some((seen.key.to_string(), signed_share(seen)?)));
         let about = "Share of the last 128 blocks that a validator with more than a seat signed in time";

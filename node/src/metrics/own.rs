@@ -37,7 +37,9 @@ pub struct OwnValidator {
 impl OwnValidator {
     /// Registers the counters of the validator `key`, starting after `state`.
     pub fn register(registry: &mut Registry, key: PublicKey, state: &ChainState) -> Self {
-        let (blocks, proposals, rewards) = (Results::default(), Results::default(), Counter::default());
+        let blocks = Results::default();
+        let proposals = Results::default();
+        let rewards = Counter::default();
         let about = "Blocks that this validator signed in time to be rewarded, and those that it missed";
         registry.register("own_blocks", about, blocks.clone());
         let about = "Turns of this validator as proposer, by whether they produced a block";

@@ -91,7 +91,8 @@ impl DatabaseFigures {
 
 impl Collector for DatabaseFigures {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> Result<(), Error> {
-        let (databases, chain) = (Arc::clone(&self.databases), Arc::clone(&self.chain));
+        let databases = Arc::clone(&self.databases);
+        let chain = Arc::clone(&self.chain);
         let sizes = self.sizes.get(move || {
             let mut sizes = databases.sizes();
             let blocks = sizes.files.iter_mut().filter(|(name, _)| name == "blocks");

@@ -17,11 +17,13 @@ pub(crate) type Condition = Result<&'static str, &'static str>;
 
 /// Returns the condition of each watched validator. Of several problems, the most serious counts.
 pub(crate) fn conditions(view: &View) -> Vec<(WatchedValidator, Condition)> {
-    let (watched, state) = (view.watched.load(), view.state.load_full());
+    let watched = view.watched.load();
+    let state = view.state.load_full();
     if watched.is_empty() {
         return Vec::new();
     }
-    let (all, is_online) = (ValidatorStatuses::of(&state, &view.genesis.params), online(view));
+    let all = ValidatorStatuses::of(&state, &view.genesis.params);
+    let is_online = online(view);
     let misses_most = |seen: Participation| seen.blocks >= BLOCKS_MIN && seen.signed < seen.blocks / 2;
     let condition = |key: &PublicKey| {
         let is_waiting = all.steps.is_some() && all.status(key).is_some_and(|status| status.vote.is_some());

@@ -61,7 +61,8 @@ impl NodeBuilder {
         let (start_sender, starts) = mpsc::unbounded_channel();
         let mut supervisor =
             Supervisor { builder: self.clone(), wiring, port: port.clone(), views, starts: start_sender };
-        let (node, stop) = (supervisor.start().await?, CancellationToken::new());
+        let node = supervisor.start().await?;
+        let stop = CancellationToken::new();
         // The caller may dial before it first polls the swarm.
         behaviour.follow_controls();
         let supervisor = tokio::spawn(Box::pin(supervisor.run(node, stop.clone())));

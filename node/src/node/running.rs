@@ -53,7 +53,8 @@ impl Running {
         // Closing the queue ends the driver after its current turn, and unblocks the verifiers.
         self.inputs.close();
         view.chain.release_writer();
-        let (verifiers, driver) = (self.verifiers.take(), self.driver.take());
+        let verifiers = self.verifiers.take();
+        let driver = self.driver.take();
         let threads = spawn_blocking(move || {
             if let Some(verifiers) = verifiers {
                 verifiers.stop();

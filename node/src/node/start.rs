@@ -195,7 +195,8 @@ async fn open(
         past: Past::default(),
         seed: rand::random(),
     };
-    let (dir, checkpoints) = (options.data_dir.clone(), options.checkpoints.clone());
+    let dir = options.data_dir.clone();
+    let checkpoints = options.checkpoints.clone();
     let written_paths = written_paths(options);
     blocking(move || {
         disk::check(&written_paths).or_else(|_| {
@@ -319,7 +320,8 @@ impl Core {
         let stop = self.running.stop.clone();
         match host {
             Host::Own(network) => {
-                let (intake, runtime) = (Arc::clone(intake), self.running.swarm.enter());
+                let intake = Arc::clone(intake);
+                let runtime = self.running.swarm.enter();
                 let task = network.run(move |event| intake.event(event), stop.clone());
                 drop(runtime);
                 self.spawn("the network", swarm_ended(task, stop, self.failure.clone()));
@@ -378,7 +380,8 @@ impl Core {
             rebroadcast: Rebroadcast::default(),
         };
         let driver = Driver::new(consensus, Arc::clone(&self.running.inputs), verifier, handler, self.clock);
-        let (failure, inputs) = (self.failure.clone(), Arc::clone(&self.running.inputs));
+        let failure = self.failure.clone();
+        let inputs = Arc::clone(&self.running.inputs);
         let dir = self.options.data_dir.clone();
         let work = move || {
             failure.watch_thread("the driver", || {
@@ -414,7 +417,8 @@ impl Core {
     ) -> Result<Option<SocketAddr>, StartError> {
         let Some(listen) = self.options.metrics else { return Ok(None) };
         metrics::register(&mut registry, &self.view, counters, databases);
-        let (view, stop) = (Arc::clone(&self.view), self.running.stop.child_token());
+        let view = Arc::clone(&self.view);
+        let stop = self.running.stop.child_token();
         let address = metrics::serve(listen, registry, view, stop).await;
         let failed = |source| StartError::Listen { address: listen.to_string(), purpose: "metrics", source };
         address.map(Some).map_err(failed)

@@ -20,7 +20,8 @@ pub(super) struct Wiring {
 
 impl Wiring {
     pub(super) fn new(builder: &NodeBuilder) -> Self {
-        let (options, active) = (&builder.options, watch::Sender::new(true));
+        let options = &builder.options;
+        let active = watch::Sender::new(true);
         let PeerPolicy { ref reserved, is_reserved_only, peers_max } = builder.peers;
         let others = options.bootstrap.iter().filter(|_| !is_reserved_only);
         let config = NetworkConfig {

@@ -84,8 +84,10 @@ pub(crate) const fn lacks_shell() -> bool {
 
 /// Notifies `requests` of Ctrl-C, Ctrl-Break, a closed console and a shutdown.
 pub(super) fn forward_stop_signals(requests: &Arc<Requests>) -> io::Result<()> {
-    let (mut interrupt, mut pause) = (ctrl_c()?, ctrl_break()?);
-    let (mut close, mut shutdown) = (ctrl_close()?, ctrl_shutdown()?);
+    let mut interrupt = ctrl_c()?;
+    let mut pause = ctrl_break()?;
+    let mut close = ctrl_close()?;
+    let mut shutdown = ctrl_shutdown()?;
     let requests = Arc::clone(requests);
     tokio::spawn(async move {
         loop {

@@ -105,7 +105,8 @@ fn sum_largest(
     let chain = &reader.pinned().chain;
     let unbonding_blocks = reader.view.genesis.params.unbonding_blocks;
     let mut sums = Balance::default();
-    let (mut after, mut counted) = (None, Total::default());
+    let mut after = None;
+    let mut counted = Total::default();
     let is_whole = loop {
         let page = chain.utxos_of(owner, after, BALANCE_PAGE_OUTPUTS)?;
         for (outpoint, utxo) in &page {

@@ -37,7 +37,8 @@ pub struct Progress {
 }
 
 fn cause(reason: &str, text: impl Into<String>, hint: &str) -> Cause {
-    let (text, hint) = (text.into(), hint.to_owned());
+    let text = text.into();
+    let hint = hint.to_owned();
     Cause { reason: reason.to_owned(), text, hint, txid: None, validators: Vec::new(), _more: () }
 }
 

@@ -135,7 +135,8 @@ impl Balances {
         }
         let mut coins = 0;
         let mut dust = by_owner(&self.dir);
-        let (mut owners, mut sum) = (0, Amount::ZERO);
+        let mut owners = 0;
+        let mut sum = Amount::ZERO;
         self.for_each(|owner, units| {
             let amount = Amount(of_bonders.get(&owner).copied().unwrap_or(units));
             if amount >= minimum.max(Amount(DUST_UNITS)) {

@@ -118,7 +118,8 @@ impl Export {
 
     /// Returns whether quorums, beginning with one of `trusted`, vouch for the last block (T-5).
     pub(crate) fn follows_from(&self, first: TrustedSet) -> bool {
-        let (network, params) = (self.genesis.hash(), &self.genesis.params);
+        let network = self.genesis.hash();
+        let params = &self.genesis.params;
         let mut is_proven = false;
         let mut trusted = vec![first];
         // The headers serve several starting points. One before a gap can be a dead end (D-28).
@@ -159,7 +160,8 @@ impl Export {
 
     /// Returns whether a quorum prevoted `locked` as the next block, and all its payments are here.
     fn proves(&self, locked: &LockedBlock) -> bool {
-        let (header, trusted) = (&locked.block.header, self.validators());
+        let header = &locked.block.header;
+        let trusted = self.validators();
         // A re-proposal checks a proof of lock; its own signature plays no part in that.
         let proposal = Proposal {
             round: locked.round,

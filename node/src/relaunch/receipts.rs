@@ -11,7 +11,8 @@ use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 /// Unlike T-8, trust begins with the validators of `last`, so keys of earlier epochs can add no
 /// payment. A receipt of an earlier block or epoch adds nothing (E-8), and is not checked.
 pub(super) fn is_unknown(receipt: &Receipt, last: &Export) -> Result<bool, ReceiptError> {
-    let (network, params) = (last.genesis.hash(), &last.genesis.params);
+    let network = last.genesis.hash();
+    let params = &last.genesis.params;
     if receipt.network.hash() != network {
         return Err(ReceiptError::OtherNetwork(receipt.network.hash()));
     }

@@ -122,7 +122,8 @@ fn connected(view: &View) -> impl Fn(&PublicKey) -> bool {
 /// Returns the validators with more than a seat whose nodes are not connected. Their votes may still
 /// arrive through other peers.
 pub(crate) fn unconnected(view: &View) -> Vec<PublicKey> {
-    let (state, is_connected) = (view.state.load(), connected(view));
+    let state = view.state.load();
+    let is_connected = connected(view);
     let weighted = state.validators.members().iter().filter(|member| !member.weight.is_seat());
     weighted.map(|member| member.key).filter(|key| !is_connected(key)).collect()
 }

@@ -21,11 +21,13 @@ pub fn with_copies(
     genesis: &Genesis,
     copies: &[Arc<CommittedBlock>],
 ) -> Result<u64, StoreError> {
-    let (ledger, mut repaired) = (published.overlay().clone(), 0);
+    let ledger = published.overlay().clone();
+    let mut repaired = 0;
     // Each group is checked, and then stored. A block that closes an epoch begins a new group, since its check reads
     // the blocks below it from the disk.
     for group in copies.chunk_by(|a, b| a.block.header.height < b.block.header.height && !b.block.closing.closes()) {
-        let (damaged, mut proven) = (blocks.damaged(), Vec::new());
+        let damaged = blocks.damaged();
+        let mut proven = Vec::new();
         let mut wanted = group.iter().filter(|copy| damaged.range_with(copy.block.header.height).is_some()).peekable();
         while let Some(copy) = wanted.peek()
             && is_of_chain(&ledger, blocks, genesis, copy)?
@@ -62,7 +64,8 @@ fn is_of_chain(
     copy: &CommittedBlock,
 ) -> Result<bool, StoreError> {
     let CommittedBlock { block, commit } = copy;
-    let (header, network) = (&block.header, genesis.hash());
+    let header = &block.header;
+    let network = genesis.hash();
     // The block of a snapshot is not indexed, but a stored path leads to it.
     let is_known = StoreFile::Ledger.read(|| {
         let is_indexed = ledger.height_of(&header.hash())? == Some(header.height);
@@ -87,7 +90,8 @@ fn has_right_lists(
     blocks: &BlockStore,
     genesis: &Genesis,
 ) -> Result<bool, StoreError> {
-    let (height, mut sealed) = (block.header.height.0, Vec::new());
+    let height = block.header.height.0;
+    let mut sealed = Vec::new();
     if block.closing.closes() && height > epoch_start.0 {
         let Some(parent) = blocks.block(Height(height - 1))? else { return Ok(false) };
         let epoch_blocks = rules_after(&parent)?.with(&genesis.params).params.epoch_blocks;

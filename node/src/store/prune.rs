@@ -66,7 +66,8 @@ fn path_to(
 
 /// Removes the hidden blocks from their files.
 fn remove_hidden(blocks: &BlockStore, stopped: &AtomicBool) -> Result<(), StoreError> {
-    let (files, first) = (blocks.files(), blocks.first());
+    let files = blocks.files();
+    let first = blocks.first();
     if let Some(segments) = files.segments() {
         segments.remove(segments.numbers()?.into_iter().take_while(|number| *number < number_of(first)))?;
     }

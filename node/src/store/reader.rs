@@ -316,7 +316,8 @@ impl ChainReader {
 
     /// Checks all unspent outputs against the hash in the last header (H-4). Reads the whole set.
     pub(crate) fn check_outputs(&self) -> Result<(), StoreError> {
-        let (file, ledger) = (StoreFile::Ledger, self.ledger());
+        let file = StoreFile::Ledger;
+        let ledger = self.ledger();
         if file.read(|| set_of(ledger.outputs()?))?.is_of(ledger.state()) {
             return Ok(());
         }
@@ -439,7 +440,8 @@ impl ChainReader {
         before: Option<(Height, u32)>,
         limit: usize,
     ) -> Result<Option<Vec<Listed>>, StoreError> {
-        let (file, ledger) = (StoreFile::Ledger, self.ledger());
+        let file = StoreFile::Ledger;
+        let ledger = self.ledger();
         if file.read(|| ledger.base().memos_end())? < ledger.base().height() {
             return Ok(None);
         }

@@ -80,7 +80,8 @@ impl Held {
 
 impl WatchedFiles {
     pub(super) fn watch_database(&self, file: StoreFile, dir: &Path) -> Result<(), StoreError> {
-        let (path, disk) = (dir.join(file.name()), LiveFile::open(file, dir)?);
+        let path = dir.join(file.name());
+        let disk = LiveFile::open(file, dir)?;
         let open = OpenFile::new(File::open(&path).map_err(|error| file.failed(error))?, &path, &path);
         let content = Content::Database { file, last_commit: disk.last_commit(), disk };
         lock(&self.held).insert(path, Held { open, content, is_overwritten: false });

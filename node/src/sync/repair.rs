@@ -39,8 +39,10 @@ impl BlockRepairer {
     }
 
     async fn watch(&self) {
-        let (mut saved, mut peers) = (None, 0);
-        let (mut delay, mut due) = (LOOK_INTERVAL, Instant::now());
+        let mut saved = None;
+        let mut peers = 0;
+        let mut delay = LOOK_INTERVAL;
+        let mut due = Instant::now();
         let mut suspects =
             BTreeSet::from_iter(self.blocking(|view| view.chain.lost_segments()).await.unwrap_or_default());
         loop {

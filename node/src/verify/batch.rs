@@ -242,7 +242,9 @@ impl BatchVerifier<'_> {
     fn votes(&self, reply_to: ReplyTo, votes: Vec<Verified<Vote>>) {
         let ReplyTo::Votes(from, _permit) = reply_to else { return };
         let passes_on = self.outputs.view.relay_needs.has_takers(); // relay only on demand (N-36)
-        let (now, mut passed_on, mut bytes) = (Instant::now(), Vec::new(), 0);
+        let now = Instant::now();
+        let mut passed_on = Vec::new();
+        let mut bytes = 0;
         let mut fresh = votes;
         fresh.retain(|vote| {
             let encoded = encode(&**vote);
@@ -303,7 +305,8 @@ impl BatchVerifier<'_> {
     /// the first of its proposer and round. Otherwise any peer could flood the network with
     /// megabyte messages.
     fn passes_on(&self, proposal: &Proposal) -> bool {
-        let (state, round) = (self.outputs.view.state.load(), Round(self.outputs.view.gauges.load().round));
+        let state = self.outputs.view.state.load();
+        let round = Round(self.outputs.view.gauges.load().round);
         let header = &proposal.block.header;
         let name = VoteName::of(&encode(&(proposal.proposer, header.epoch, header.height, proposal.round)));
         let proof = || proposal.proof_checks(state.set_of(header.epoch)?.as_ref(), &self.outputs.view.genesis_hash);

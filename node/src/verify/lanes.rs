@@ -150,7 +150,8 @@ impl<T> Lanes<T> {
     /// Wakes one waiting consumer for each lane that has items. Each notification is a system
     /// call, so there is none unless a consumer waits.
     fn announce(&self, state: MutexGuard<'_, State<T>>) {
-        let (has_urgent, has_bulk) = (!state.urgent.items.is_empty(), !state.bulk.items.is_empty());
+        let has_urgent = !state.urgent.items.is_empty();
+        let has_bulk = !state.bulk.items.is_empty();
         let wakes_urgent = has_urgent && state.idle_urgent > 0;
         let wakes_general = state.idle > 0 && (has_bulk || (has_urgent && !wakes_urgent));
         drop(state);

@@ -88,7 +88,8 @@ impl<T: Clone + Send + 'static> DiskRead<T> {
     pub(crate) fn get(&self, read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let mut progress = lock(&self.progress);
         if progress.since.is_none() {
-            let (shared, ended) = (Arc::clone(&self.progress), Arc::clone(&self.ended));
+            let shared = Arc::clone(&self.progress);
+            let ended = Arc::clone(&self.ended);
             let thread = std::thread::Builder::new().name("disk read".to_owned()).spawn(move || {
                 let result = read();
                 *lock(&shared) = Progress { since: None, last: Some(result) };

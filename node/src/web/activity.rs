@@ -162,7 +162,8 @@ impl Activity {
         for transaction in stored.unwrap_or_default().into_iter().rev() {
             lock(&self.memory).note(transaction.txid(), Some(Arc::new(transaction)), Time(0), None);
         }
-        let (mut has_changed, mut next) = (true, Instant::now());
+        let mut has_changed = true;
+        let mut next = Instant::now();
         loop {
             if has_changed && Instant::now() >= next {
                 self.beats.send_modify(|beats| *beats = beats.wrapping_add(1));

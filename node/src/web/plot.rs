@@ -32,7 +32,8 @@ impl Plot {
     pub fn new(mut spans: Vec<Span>, now: Time) -> Option<Self> {
         let first = (now.0 / SPAN_MICROS).saturating_sub(SPANS as u64 - 1);
         let mut all: Vec<u64> = spans.iter().flat_map(|span| span.micros.iter().copied()).collect();
-        let (half, slow) = (quantile(&mut all, 50)?, quantile(&mut all, 95)?);
+        let half = quantile(&mut all, 50)?;
+        let slow = quantile(&mut all, 95)?;
         let bars: Vec<(u64, u64, u64)> = spans
             .iter_mut()
             .filter_map(|span| Some((span.number, quantile(&mut span.micros, 50)?, quantile(&mut span.micros, 95)?)))

@@ -305,7 +305,8 @@ impl Agreement {
         let Some(own) = self.own else {
             return;
         };
-        let (round, weight) = (self.round, self.weight_at(own));
+        let round = self.round;
+        let weight = self.weight_at(own);
         let _ = self.rounds.entry(round).or_default().tally(phase).count(own, block, weight);
         actions.push(Action::Vote { round, phase, block });
     }

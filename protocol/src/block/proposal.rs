@@ -63,9 +63,11 @@ impl Proposal {
             return None;
         }
         let Header { epoch, height, .. } = self.block.header;
-        let (phase, block) = (BlockPhase::Prevote, Some(self.block.header.hash()));
+        let phase = BlockPhase::Prevote;
+        let block = Some(self.block.header.hash());
         for CommitSignature { validator, signature } in &self.proof {
-            let (voter, signature) = (validators.at(*validator)?.key, *signature);
+            let voter = validators.at(*validator)?.key;
+            let signature = *signature;
             BlockVote { epoch, height, round, phase, block, voter, signature }.signature_checks(genesis, &mut checks);
         }
         Some(checks)

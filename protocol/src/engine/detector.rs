@@ -43,7 +43,8 @@ impl Detector {
     /// Keeps evidence if it is the first against a validator that has something to lose, and there
     /// is room.
     pub fn hold(&mut self, evidence: Arc<Evidence>, state: &ChainState) -> bool {
-        let (offender, bytes) = (evidence.offender(), evidence.bytes());
+        let offender = evidence.offender();
+        let bytes = evidence.bytes();
         let fits = self.bytes.saturating_add(bytes) <= EVIDENCE_HELD_BYTES_MAX;
         let is_held = fits && self.would_accuse(&offender, state);
         if is_held {

@@ -87,7 +87,8 @@ impl StepContext<'_> {
     /// Compares a peer's block with ours at the same height. Returns whether an honest peer could
     /// have sent it.
     pub fn compare_block(&mut self, block: &CommittedBlock) -> bool {
-        let (height, hash) = (block.block.header.height, block.block.header.hash());
+        let height = block.block.header.height;
+        let hash = block.block.header.hash();
         let chain = self.chain;
         let Some(own) = chain.known_blocks.recent.get(&height).filter(|own| **own != hash) else { return true };
         let Some((epoch, validators)) = deciders(&chain.state, height) else { return true };
@@ -99,7 +100,8 @@ impl StepContext<'_> {
 
     /// Returns whether a decided block at the next height conflicts with our chain or a checkpoint.
     pub fn is_of_other_history(&mut self, hash: BlockHash, parent: BlockHash) -> bool {
-        let (height, tip) = (self.chain.state.height, self.chain.state.hash);
+        let height = self.chain.state.height;
+        let tip = self.chain.state.hash;
         if parent != tip {
             self.report_fork(Fork { height, own: tip, other: parent });
             return true;

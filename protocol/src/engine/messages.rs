@@ -74,7 +74,8 @@ impl<L: Ledger> Engine<L> {
             (Purpose::OwnSignatures(validator), Response::Status(status)) => {
                 // Process its messages as usual, which detects unknown signatures by our
                 // key (D-17).
-                let (epoch, tip) = (status.epoch, status.tip);
+                let epoch = status.epoch;
+                let tip = status.tip;
                 cx.behind(tip, peer);
                 cx.compare_tip(peer, tip, status.hash);
                 on_status(peer, status, payments, blocks, &mut cx);

@@ -36,7 +36,8 @@ impl<K: Eq + Hash, V> Recent<K, V> {
             known.1 = value;
             return;
         }
-        let (hash, at) = (self.hasher.hash_one(&key), self.next);
+        let hash = self.hasher.hash_one(&key);
+        let at = self.next;
         if let Some(oldest) = self.ring.get_mut(at) {
             if let Ok(position) = self.positions.find_entry(self.hasher.hash_one(&oldest.0), |other| *other == at) {
                 position.remove();

@@ -21,7 +21,8 @@ impl<L: Ledger> Engine<L> {
             return turn.check();
         }
         let (payments, blocks, mut cx) = self.parts(Time(0), &mut turn);
-        let (present, next_height) = (cx.chain.state.epoch, cx.chain.next_height());
+        let present = cx.chain.state.epoch;
+        let next_height = cx.chain.next_height();
         match record {
             Record::Transaction(transaction) => {
                 if !payments.restore_transaction(&transaction, &mut cx) {
@@ -88,7 +89,8 @@ impl<L: Ledger> Engine<L> {
         if let Some(history) = self.signer.awaited() {
             return history.records.clone();
         }
-        let (state, height) = (&self.chain.state, self.chain.next_height());
+        let state = &self.chain.state;
+        let height = self.chain.next_height();
         let own = self.signer.public();
         let index = own.as_ref().and_then(|own| state.validators.index_of(own));
         let mut records = self.payments.live_records(index, height);

@@ -97,7 +97,8 @@ impl MerklePath {
         if self.index >= self.leaves {
             return None;
         }
-        let (mut at, mut width) = (self.index, self.leaves);
+        let mut at = self.index;
+        let mut width = self.leaves;
         let mut siblings = self.siblings.iter();
         while width > 1 {
             let has_sibling = (at ^ 1) < width;

@@ -195,7 +195,8 @@ pub(super) fn close<'a>(
     }
     let numbers: HashMap<&Txid, usize> = listable(txids, &state.sealed_txids).zip(0..).collect();
     let mut chosen: BTreeMap<ValidatorIndex, (SealSignature, Bitmap)> = BTreeMap::new();
-    let (mut weight, mut bytes) = (0_u64, 0);
+    let mut weight = 0_u64;
+    let mut bytes = 0;
     for seal in seals.filter(|seal| seal.epoch == state.epoch) {
         let Some(validator) = state.validators.index_of(&seal.voter).filter(|at| !chosen.contains_key(at)) else {
             continue;
@@ -241,7 +242,8 @@ pub(super) fn without(set: &Arc<ValidatorSet>, offenders: &BTreeMap<PublicKey, O
 pub(super) fn set_after_next(after: &ChainState, params: &Params, height: Height) -> Arc<ValidatorSet> {
     let has_vote = |utxo: &Utxo| bond_validator(&utxo.output).is_some_and(|key| !after.offenders.contains_key(&key));
     let bonds = after.bonds.iter().filter(|(_, utxo)| has_vote(utxo)).map(|(outpoint, utxo)| (*outpoint, *utxo));
-    let (closing, next) = (&*after.signers.validators, &*after.validators);
+    let closing = &*after.signers.validators;
+    let next = &*after.validators;
     let set = match after.rules.with(params).weight_steps() {
         Some(steps) => Weighing { closing, next, steps, lots: after.proposer_schedule(height) }.set_of(bonds),
         None => validators_from_bonds(bonds),

@@ -70,7 +70,8 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         let expected = expected.min(BLOCK_TRANSACTIONS_MAX);
         // A typical payment has one input and two outputs.
         let created = Vec::with_capacity(expected.saturating_mul(2));
-        let (spent, txids) = (Vec::with_capacity(expected), Vec::with_capacity(expected));
+        let spent = Vec::with_capacity(expected);
+        let txids = Vec::with_capacity(expected);
         Self {
             utxos,
             state,

@@ -60,7 +60,8 @@ pub(super) fn check_fee(body: &TransactionBody, bytes: usize, state: &ChainState
     let outputs = body.output_sum().ok_or(TransactionError::AmountOverflow)?;
     let left = inputs.checked_sub(outputs).ok_or(TransactionError::OutputsAboveInputs { inputs, outputs })?;
     let burned = burned_by(body, state);
-    let (rate, new_outputs) = (state.fee_rate, body.new_outputs());
+    let rate = state.fee_rate;
+    let new_outputs = body.new_outputs();
     let needed = state.rules.limits().fee_at(rate, bytes, new_outputs);
     match left.checked_sub(burned) {
         Some(fee) if fee >= needed => Ok(Form { bytes, fee, burned }),

@@ -64,7 +64,9 @@ pub fn answer(question: &str) -> String {
 fn validate(question: &str) -> Result<String, String> {
     let mut lines = question.lines();
     let mut next = || lines.next().unwrap_or_default().trim();
-    let (receipt, network, now_ms) = (next(), next(), next());
+    let receipt = next();
+    let network = next();
+    let now_ms = next();
     let receipt = Receipt::parse(receipt).map_err(|error| error.to_string())?;
     let genesis = known_genesis(&receipt.network, network)?;
     let now_ms = now_ms.parse().map_err(|_| "the time is not a number of milliseconds")?;

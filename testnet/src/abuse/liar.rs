@@ -78,7 +78,8 @@ fn claim() -> StatusResponse {
 
 /// Returns correctly signed spends of nonexistent outputs.
 fn payments(genesis: &GenesisHash) -> Vec<u8> {
-    let (key, unknown) = (SecretKey::from_seed(&rand::random()), Txid(rand::random()));
+    let key = SecretKey::from_seed(&rand::random());
+    let unknown = Txid(rand::random());
     let output = Output { amount: Amount(900_000), lock: Lock::Address(Owner::from(&key.public())) };
     let payment = |index| spend([(OutPoint { txid: unknown, index }, 1_000_000)], [output], "", &[&key], genesis);
     encode(&TransactionBatch { transactions: (0..PAYMENTS).map(payment).collect(), repeat: 0 })

@@ -34,7 +34,8 @@ pub async fn many_signers(
     (count, signers): (usize, usize),
     seed: u64,
 ) -> Result<Payments, Failure> {
-    let (keys, rate) = (account_keys(seed, signers), fee_rate(clients).await?);
+    let keys = account_keys(seed, signers);
+    let rate = fee_rate(clients).await?;
     let coins = fund(clients, endpoints, &keys, count * signers, rate).await?;
     let payments = coins.chunks(signers).map(|coins| send_params(&gather(coins, &keys, rate, &endpoints.genesis_hash)));
     payments.collect()

@@ -161,7 +161,8 @@ async fn reconnect(clients: &[Arc<NodeClient>]) -> Result<(), Failure> {
     for active in [false, true] {
         client.call::<IgnoredAny>("setnetworkactive", json!([active])).await?;
     }
-    let (begun, before) = (Instant::now(), client.call::<u64>("getblockcount", json!([])).await?);
+    let begun = Instant::now();
+    let before = client.call::<u64>("getblockcount", json!([])).await?;
     while client.call::<u64>("getblockcount", json!([])).await? <= before {
         if begun.elapsed() > NEWCOMER_TIMEOUT {
             return Err(Failure::Timeout {

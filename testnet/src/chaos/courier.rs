@@ -60,7 +60,8 @@ impl Couriers {
 
     /// Sends each payment on schedule, and returns once all are accepted or refused.
     pub async fn run(self: Arc<Self>) {
-        let (mut couriers, slots) = (JoinSet::new(), Arc::new(Semaphore::new(COURIERS_MAX)));
+        let mut couriers = JoinSet::new();
+        let slots = Arc::new(Semaphore::new(COURIERS_MAX));
         for (index, payment) in self.board.plan.payments.iter().enumerate() {
             tokio::time::sleep_until(self.board.instant(payment.due_us).into()).await;
             if self.stopped.load(Ordering::Relaxed) {

@@ -101,7 +101,8 @@ impl Fleet {
 
     /// Waits for the next block and returns the time that it took. `what` names it in the error.
     pub async fn next_block(&self, what: &'static str) -> Result<Duration, Failure> {
-        let (begin, height) = (Instant::now(), self.height().await);
+        let begin = Instant::now();
+        let height = self.height().await;
         while self.height().await <= height {
             if begin.elapsed() > BLOCK_TIMEOUT {
                 return Err(Failure::Timeout { what, seconds: BLOCK_TIMEOUT.as_secs() });

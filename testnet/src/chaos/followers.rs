@@ -72,7 +72,8 @@ pub(super) struct Followers<'a> {
 impl Followers<'_> {
     /// Runs `count` followers until `end`, and until each has had all its outages.
     pub async fn run(&self, count: usize, end: Instant, readings: &mut Readings) -> Result<Gaps, Failure> {
-        let (mut restarts_us, mut others_us) = (Vec::new(), Vec::new());
+        let mut restarts_us = Vec::new();
+        let mut others_us = Vec::new();
         for (found, times) in try_join_all((0..count).map(|index| self.follow(index, end))).await? {
             readings.add(found);
             for (outage, time_us) in times {

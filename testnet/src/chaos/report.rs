@@ -216,7 +216,9 @@ impl fmt::Display for Report {
 
 impl Report {
     fn rows(&self) -> [(&'static str, String); 10] {
-        let (harm, payments, recovery) = (&self.harm, &self.payments, &self.recovery);
+        let harm = &self.harm;
+        let payments = &self.payments;
+        let recovery = &self.recovery;
         let times = |times: &Latency| {
             format!(
                 "p50 {:.0} ms, p95 {:.0} ms, max {:.0} ms ({})",

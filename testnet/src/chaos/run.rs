@@ -178,7 +178,8 @@ impl Run {
         let mut most = least * SECONDS_FACTOR_MAX;
         let mut next_drills = drills.iter().cycle();
         for (number, episode) in Faults::new(self.options.seed, self.endpoints.nodes.len()).enumerate() {
-            let (passed, kills) = (begin.elapsed(), self.tally.harm().kills);
+            let passed = begin.elapsed();
+            let kills = self.tally.harm().kills;
             if passed >= least && kills >= self.options.kills && number >= drills.len() {
                 if self.fleet.height().await >= self.height_min {
                     break;

@@ -80,7 +80,8 @@ impl Stage<'_> {
         let arguments = node_arguments(&options, &stranger.directory, &self.fleet.addresses());
         let (mut node, _) =
             NodeProcess::start(options.nodes + 1, &stranger.directory, &options.program, &arguments).await?;
-        let (begin, first_epoch) = (std::time::Instant::now(), self.fleet.epoch().await?);
+        let begin = std::time::Instant::now();
+        let first_epoch = self.fleet.epoch().await?;
         while self.members().await?.iter().all(|member| (member.key, member.weight) != (stranger.key.public(), bond)) {
             node.check_running()?;
             if self.fleet.epoch().await? > first_epoch + GAIN_EPOCHS_MAX {

@@ -64,7 +64,8 @@ impl SimArgs {
     }
 
     fn run_seeds(&self) -> Result<ExitCode, Failure> {
-        let (started, sets) = (Instant::now(), Mutex::default());
+        let started = Instant::now();
+        let sets = Mutex::default();
         let outcome = match self.seed {
             Some(seed) => self.one(seed, &sets),
             None => self.several(&sets),
@@ -163,7 +164,8 @@ impl SimArgs {
         let runs = outcome.report.runs + u64::try_from(failed.len()).unwrap_or(u64::MAX);
         line(&format!("{sets}\n{}", outcome.report));
         if sets.runs_outside() > 0 {
-            let (count, seeds) = (sets.runs_outside(), [&sets.lost_to_liars[..], &sets.without_quorum].concat());
+            let count = sets.runs_outside();
+            let seeds = [&sets.lost_to_liars[..], &sets.without_quorum].concat();
             line(&format!("{count} runs ended early, since a third of a set became faulty (V-8): seeds {seeds:?}"));
         }
         line(&format!("{runs} runs in {seconds:.1} s, {} with a violation", failed.len()));

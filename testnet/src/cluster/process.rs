@@ -197,7 +197,9 @@ impl NodeProcess {
     /// Returns the failure of a node that runs but is not ready.
     #[must_use]
     pub fn not_ready(&self, what: &'static str, waited: Duration) -> Failure {
-        let (number, log, tail) = (self.number, self.log.clone(), tail(&self.log));
+        let number = self.number;
+        let log = self.log.clone();
+        let tail = tail(&self.log);
         Failure::NodeNotReady { number, what, seconds: waited.as_secs(), log, tail }
     }
 

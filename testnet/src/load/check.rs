@@ -176,7 +176,8 @@ fn supply(evidence: &Evidence) -> Vec<Violation> {
         let minted = u128::from(evidence.reward_units) * u128::from(outputs.height);
         // Less if precommits were missing (B-6).
         let most = u128::from(evidence.genesis_units) + minted;
-        let (height, found) = (outputs.height, outputs.total_amount.saturating_add(outputs.rewards_due));
+        let height = outputs.height;
+        let found = outputs.total_amount.saturating_add(outputs.rewards_due);
         (u128::from(found) > most).then_some(Violation::Supply { node, height, found, most })
     });
     checks.flatten().collect()

@@ -60,7 +60,8 @@ pub enum Hold {
 /// Returns the reasons a rate is not sustainable, if any.
 #[must_use]
 pub fn holds(report: &Report, limits: Limits) -> Vec<Hold> {
-    let (counts, latencies) = (&report.counts, &report.latencies);
+    let counts = &report.counts;
+    let latencies = &report.latencies;
     let finality = latencies.finality;
     let failed = counts.failed.values().sum::<u64>() + report.subscription_gaps;
     let lost = counts.accepted.saturating_sub(counts.finished + counts.rejected.values().sum::<u64>());

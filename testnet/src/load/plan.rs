@@ -136,7 +136,8 @@ impl Planner<'_> {
     fn double_spend(&mut self, due_us: u64, node: usize) {
         let other = (node + 1 + self.below(self.shape.nodes.saturating_sub(1))) % self.shape.nodes.max(1);
         let (coin, payer) = self.coin();
-        let (pair, first) = (self.plan.pairs.len(), self.plan.payments.len());
+        let pair = self.plan.pairs.len();
+        let first = self.plan.payments.len();
         self.plan.pairs.push([first, first + 1]);
         for node in [node, other] {
             self.push(due_us, node, Source::Coin(coin), payer, Some(pair));

@@ -138,7 +138,8 @@ pub struct Surroundings {
 impl Report {
     /// Returns the reasons for which the times and the rate do not describe the nodes.
     pub(super) fn unreliable(&self) -> Vec<String> {
-        let (gaps, late_ms) = (self.subscription_gaps, self.latencies.lateness.p99_ms);
+        let gaps = self.subscription_gaps;
+        let late_ms = self.latencies.lateness.p99_ms;
         let missed = (gaps > 0).then(|| format!("{gaps} subscriptions were interrupted: some times are overstated"));
         let late = (late_ms > LATENESS_P99_MS_MAX)
             .then(|| format!("the generator sent up to {late_ms:.0} ms late (p99): the times include its own backlog"));
@@ -195,7 +196,9 @@ pub(super) fn table<const N: usize>(heading: [&str; N]) -> Table {
 }
 
 fn counts_table(report: &Report) -> Table {
-    let (counts, pairs, blocks) = (&report.counts, &report.double_spends, &report.blocks);
+    let counts = &report.counts;
+    let pairs = &report.double_spends;
+    let blocks = &report.blocks;
     let mut table = table(["load", ""]);
     let mut row = |name: &str, value: String| {
         table.add_row([name.to_owned(), value]);

@@ -222,7 +222,8 @@ async fn height(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
 /// after `settle`, leaving the checks to report the rest.
 async fn settled(connections: &Connections, board: &Board, settle: Duration) -> Result<(), Failure> {
     let deadline = Instant::now() + settle;
-    let (mut open, mut changed) = (board.open(), Instant::now());
+    let mut open = board.open();
+    let mut changed = Instant::now();
     while open > 0 && Instant::now() < deadline {
         tokio::time::sleep(SETTLE_PERIOD).await;
         let now_open = board.open();

@@ -133,7 +133,8 @@ impl Sender {
     }
 
     fn send(&self, payments: Vec<Unsent>) -> impl Future<Output = Vec<Answer>> + use<> {
-        let (client, is_batch) = (self.client.clone(), self.batch.is_some());
+        let client = self.client.clone();
+        let is_batch = self.batch.is_some();
         let now_us = self.board.now_us();
         for record in payments.iter().filter_map(|(index, _)| self.board.records.get(*index)) {
             record.sent.set(now_us);

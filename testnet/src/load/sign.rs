@@ -86,7 +86,8 @@ pub fn sign(
 /// Builds the unsigned bodies. Chained payments can name their parents, since txids do not depend
 /// on signatures.
 fn bodies(plan: &Plan, coins: &[Input], keys: &[SecretKey], fee_rate: u64) -> Result<Vec<TransactionBody>, Failure> {
-    let (paid, fee) = (PAID_UNITS.saturating_mul(fee_rate), FEE_UNITS.saturating_mul(fee_rate));
+    let paid = PAID_UNITS.saturating_mul(fee_rate);
+    let fee = FEE_UNITS.saturating_mul(fee_rate);
     let owners: Vec<Owner> = keys.iter().map(|key| Owner::from(&key.public())).collect();
     let missing = || Failure::Funds { found: coins.len(), needed: plan.coins };
     let owner = |account: usize| owners.get(account).copied().ok_or_else(missing);

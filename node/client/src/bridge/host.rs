@@ -51,7 +51,10 @@ pub(super) fn receive(message: &[u8]) -> Option<Event> {
     let head: Value = serde_json::from_slice(parts.next()?).ok()?;
     let payload = parts.next()?.to_vec();
     let number = |name: &str| head.get(name).and_then(Value::as_u64);
-    let (id, now_ms, uptime_ms, seed) = (number("id")?, number("now")?, number("uptime")?, number("seed")?);
+    let id = number("id")?;
+    let now_ms = number("now")?;
+    let uptime_ms = number("uptime")?;
+    let seed = number("seed")?;
     WORLD.with_borrow_mut(|world| {
         world.now_ms = now_ms;
         world.uptime = Duration::from_millis(uptime_ms);

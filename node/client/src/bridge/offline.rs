@@ -131,8 +131,9 @@ pub(super) fn check_webhook(mut arguments: Arguments) -> Result<Value, Failure> 
     let mut header = |name: &str| {
         arguments.optional_text(name)?.ok_or_else(|| refusal(&format!("the request has no header {name}")))
     };
-    let (id, timestamp, signatures) =
-        (header("webhook-id")?, header("webhook-timestamp")?, header("webhook-signature")?);
+    let id = header("webhook-id")?;
+    let timestamp = header("webhook-timestamp")?;
+    let signatures = header("webhook-signature")?;
     let timestamp: u64 = timestamp.parse().map_err(|_| refusal("the webhook's timestamp is not a number"))?;
     if !signature::is_signed(&secret, &id, timestamp, &body, &signatures) {
         return Err(refusal("the webhook's signature is wrong; check the secret, and pass the body unchanged"));

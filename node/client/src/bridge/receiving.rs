@@ -126,7 +126,8 @@ fn entry(entry: Entry) -> Value {
 }
 
 pub(super) async fn receipt(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
-    let (chain, txid) = (&session.chain, arguments.parsed("txid")?);
+    let chain = &session.chain;
+    let txid = arguments.parsed("txid")?;
     arguments.finish()?;
     let fetch = || async { chain.receipt(txid, None).await.map_err(|error| chain.naming_blocks(error)) };
     let proof = chain.client().at_any_node(fetch).await?;
@@ -174,7 +175,8 @@ pub(super) async fn request_status(session: &Session, mut arguments: Arguments) 
 pub(super) async fn wait_for_request(session: &Session, call: u64, mut arguments: Arguments) -> Result<Value, Error> {
     let invoice: Invoice = arguments.parsed("link")?;
     arguments.finish()?;
-    let (host, known) = (session.chain.host(), Sightings::default());
+    let host = session.chain.host();
+    let known = Sightings::default();
     let mut last = None;
     let mut has_failed = false;
     loop {
@@ -235,7 +237,8 @@ pub(super) async fn payments(session: &Session, call: u64, mut arguments: Argume
     let from = arguments.count("from")?;
     arguments.finish()?;
     let chain = &session.chain;
-    let (client, network) = (chain.client().clone(), chain.network());
+    let client = chain.client().clone();
+    let network = chain.network();
     let (first, wallet) = match account {
         Account::Address(owner) => (owner, None),
         Account::Wallet(wallet) => (wallet.home(), Some(wallet)),

@@ -195,7 +195,8 @@ impl Chain {
     /// Proves an old header by the parent hashes that lead down to it from a trusted one (T-6).
     async fn confirm_ancestor(&self, old: &Header, latest: &Header) -> Result<(), Error> {
         let broken = || self.unproven("its block is not on the trusted chain");
-        let (mut height, mut hash) = (old.height.0, old.hash());
+        let mut height = old.height.0;
+        let mut hash = old.hash();
         while height < latest.height.0 {
             let count = HEADERS_PER_CALL.min(latest.height.0 - height);
             let page = self.client.headers(Height(height + 1), count).await?;

@@ -220,7 +220,8 @@ impl Chain {
     /// Turns a refusal into [`Error::MissingBlocks`] if the node says that it lacks old blocks.
     pub(crate) fn naming_blocks(&self, error: Error) -> Error {
         let Error::Rpc(RpcFailure::Refused(rejection)) = &error else { return error };
-        let (below, gap) = (rejection.missing_below(), rejection.last_gap());
+        let below = rejection.missing_below();
+        let gap = rejection.last_gap();
         below.map_or(error, |below| Error::MissingBlocks { url: self.client.url().to_owned(), below, gap })
     }
 

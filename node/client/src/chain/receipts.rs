@@ -148,7 +148,8 @@ impl Chain {
             return Err(self.unproven("the receipt is of another network"));
         }
         let path = self.headers_of(&receipt);
-        let (mut short, mut known) = (receipt.clone(), None);
+        let mut short = receipt.clone();
+        let mut known = None;
         if let Some(last) = path.last().cloned() {
             if !self.vouches_for_end(&path)
                 && receipt.check(&self.genesis, &self.trust.checkpoints, self.now_ms()).is_err()

@@ -79,9 +79,11 @@ async fn search(
 
 /// Adds addresses to the wallet's file, after all that are known to be used, and returns them.
 async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Vec<String>, Error> {
-    let (path, file) = (source.file()?, source.read()?);
+    let path = source.file()?;
+    let file = source.read()?;
     let state = source.state(file.home()?, file.network()).ok().flatten();
-    let (host, counter) = (&System::without_nodes(), counter(state.as_ref(), file.home()?));
+    let host = &System::without_nodes();
+    let counter = counter(state.as_ref(), file.home()?);
     // Every child is hardened, so a new address needs the secret.
     let unlocked = if let WalletFile::Keystore(keystore) = &file { Some(source.unlock(keystore)?) } else { None };
     let noted = counter.read(host).await?.map(|noted| noted.max(file.count()));

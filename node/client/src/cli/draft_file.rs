@@ -45,7 +45,8 @@ impl<'a> DraftFile<'a> {
         }
         if let Some(payment) = wallet.unfinished().await?.iter().find(|payment| txids(&signed).contains(&payment.txid))
         {
-            let (file, txid) = (self.0.display(), payment.txid);
+            let file = self.0.display();
+            let txid = payment.txid;
             return Err(Error::input(format!(
                 "{file} holds the signed payment {txid}, which is unfinished; repeat this command with another file"
             )));
@@ -58,7 +59,8 @@ impl<'a> DraftFile<'a> {
         replace_private(self.0, format!("{draft}\n").as_bytes())?;
         let txids: Vec<String> =
             draft.transactions().iter().map(|transaction| transaction.txid().to_string()).collect();
-        let (missing, file) = (draft.missing(), quoted(&self.0.to_string_lossy()));
+        let missing = draft.missing();
+        let file = quoted(&self.0.to_string_lossy());
         let status = match (missing.is_empty(), draft.has_signatures()) {
             (true, _) => "signed",
             (false, true) => "partly signed",

@@ -54,7 +54,8 @@ impl<'a> HeldId<'a> {
     /// Fails if the id may be paid, although its record is cancelled or it has none. `is_under_way` says that this
     /// state directory has paid the parts before it.
     pub(super) async fn ensure_unpaid(&self, is_under_way: bool, output: Output) -> Result<(), Error> {
-        let (wallet, id) = (self.wallet, self.id.as_str());
+        let wallet = self.wallet;
+        let id = self.id.as_str();
         let is_open_ended = self.keys.is_empty() || self.keys.iter().any(|key| key == ANY_ORDER);
         let fits = |key: &str| is_open_ended || self.keys.iter().any(|own| own == key);
         refuse_id_of_other(wallet, id, fits, output).await?;
@@ -95,7 +96,8 @@ impl<'a> HeldId<'a> {
 
     /// Fails if an attempt from this state directory is final, or can still become so.
     async fn refuse_own(&self) -> Result<(), Error> {
-        let (chain, id) = (self.wallet.chain(), self.id.as_str());
+        let chain = self.wallet.chain();
+        let id = self.id.as_str();
         let open = self.wallet.journal.peek().await?;
         if let Some(done) = open.payment_of_id(id).await? {
             return Err(Error::AlreadyPaid(done.paid.txid));

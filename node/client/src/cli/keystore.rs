@@ -199,12 +199,14 @@ async fn import_public_key(
 }
 
 fn show(args: &ShowArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-    let (file, keystore) = (source.file()?, source.read()?);
+    let file = source.file()?;
+    let keystore = source.read()?;
     let words = match args.phrase {
         true => Some(source.unlock(&source.read()?.keystore()?)?.0.phrase.words()),
         false => None,
     };
-    let (count, is_watch_only) = (keystore.count(), matches!(keystore, WalletFile::WatchOnly(_)));
+    let count = keystore.count();
+    let is_watch_only = matches!(keystore, WalletFile::WatchOnly(_));
     let path = path_text(keystore.network(), 0, 0);
     let mut value = json!({
         "keystore": file, "network": keystore.network(), "addresses": count, "first_path": path, "watch_only": is_watch_only,

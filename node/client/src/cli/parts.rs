@@ -62,7 +62,9 @@ fn ensure_may_go_on(progress: &Progress<'_>, wait: Duration) -> Result<(), Error
 /// Takes note of a part's payment, and shows the progress.
 fn advance(progress: &mut Progress<'_>, part: usize, paid: &Paid, output: Output) {
     progress.note(part, paid);
-    let (number, parts, rows) = (part + 1, progress.payroll.part_count(), progress.payroll.rows(part).len());
+    let number = part + 1;
+    let parts = progress.payroll.part_count();
+    let rows = progress.payroll.rows(part).len();
     let value = json!({"part": number, "parts": parts, "rows": rows, "txid": paid.txid});
     output.announce(&value, &format!("part {number} of {parts} is final, with {rows} row(s): {}", paid.txid));
 }
@@ -130,7 +132,8 @@ impl<'a> PartPayer<'a> {
     async fn check_parts(&mut self, of_part: impl Fn(usize, Error) -> Error) -> Result<Option<Amount>, Error> {
         let wallet = self.progress.wallet();
         let first = self.progress.payroll.order(0, &self.options);
-        let (id, key) = (self.progress.payroll.id.clone(), first.key());
+        let id = self.progress.payroll.id.clone();
+        let key = first.key();
         self.fee.forget_first(wallet).await?;
         let Some(next) = self.progress.next().await? else { return Ok(None) };
         ensure_may_go_on(&self.progress, self.options.wait)?;
@@ -198,7 +201,8 @@ impl<'a> PartPayer<'a> {
 
     /// Tells of the parts that this id has paid, or else of an equal list under another id.
     pub(super) async fn tell_of_earlier_payments(&self) -> Result<(), Error> {
-        let (paid, payroll) = (self.progress.payments().len(), &self.progress.payroll);
+        let paid = self.progress.payments().len();
+        let payroll = &self.progress.payroll;
         if paid > 0 {
             let rest = self.progress.unpaid_rows().count();
             self.output.note(&format!("{paid} part(s) are final already; the fee is that of the other {rest} row(s)"));

@@ -238,7 +238,8 @@ impl Observer for Printer {
     }
 
     fn merged(&mut self, merge: &Paid, gathered: Amount, needed: Amount) {
-        let (coins, fee) = (merge.body.inputs.len(), merge.body.fee().unwrap_or_default());
+        let coins = merge.body.inputs.len();
+        let fee = merge.body.fee().unwrap_or_default();
         let value = json!({"merged": merge.txid, "coins": coins, "fee": fee, "gathered": gathered, "needed": needed});
         let [fee, gathered, needed] = [fee, gathered, needed].map(format_time);
         self.output
@@ -247,7 +248,9 @@ impl Observer for Printer {
 
     /// Prints the txid, which the user needs whatever happens next.
     fn sending(&mut self, transaction: &Transaction) {
-        let (txid, body, bytes) = (transaction.txid(), &transaction.body, transaction.encoded_len());
+        let txid = transaction.txid();
+        let body = &transaction.body;
+        let bytes = transaction.encoded_len();
         self.output.detail(&format!(
             "{} input(s), {bytes} bytes, fee {} TIME",
             body.inputs.len(),
@@ -259,7 +262,8 @@ impl Observer for Printer {
 
     fn paid(&mut self, paid: &Paid) {
         self.reported += 1;
-        let (txid, fee) = (paid.txid, paid.body.fee().unwrap_or_default());
+        let txid = paid.txid;
+        let fee = paid.body.fee().unwrap_or_default();
         let sent = self.sent.take().and_then(|(sent, at)| (sent == txid).then_some(at));
         let waited_ms = sent.map_or(0, |sent| sent.elapsed().as_millis());
         let status = paid.proven.map_or("sent", |proven| if proven.height.is_some() { "committed" } else { "final" });

@@ -211,7 +211,8 @@ impl LiveAddresses {
         let Ok((owner, _)) = read_address(address) else { return };
         let position =
             self.cache.lock().unwrap_or_else(PoisonError::into_inner).known.iter().position(|own| *own == owner);
-        let (host, count) = (self.client.host(), position.map_or(0, |at| at + 1));
+        let host = self.client.host();
+        let count = position.map_or(0, |at| at + 1);
         if self.counter.read(host).await.is_ok_and(|noted| noted < Some(count)) {
             let _ = self.counter.raise(host, |noted| noted.max(count)).await;
         }

@@ -122,7 +122,8 @@ impl WalletSource {
 
     /// Reads the wallet without unlocking it, and connects to the network that it remembers.
     pub async fn connect(&self, node: &NodeArgs, output: Output) -> Result<Connected, Error> {
-        let (client, given) = (node.client(output)?, node.trust()?);
+        let client = node.client(output)?;
+        let given = node.trust()?;
         let file = self.is_keystore().then(|| self.read()).transpose()?;
         let mut likely = None;
         if let Some(file) = &file {
@@ -137,7 +138,8 @@ impl WalletSource {
         let trust_for = async |kind| {
             let (keys, home) = match &file {
                 Some(file) if file.network() != kind => {
-                    let (wallet, url) = (file.network(), client.url());
+                    let wallet = file.network();
+                    let url = client.url();
                     return Err(Error::input(format!(
                         "the wallet is for {wallet:?}, the node at {url} is for {kind:?}; choose another --keystore or --rpc"
                     )));
@@ -197,7 +199,8 @@ impl WalletSource {
 
     /// Connects for a command that needs no wallet. If there is one, it still pins the network.
     pub async fn chain(&self, node: &NodeArgs, output: Output) -> Result<Chain, Error> {
-        let (client, given) = (node.client(output)?, node.trust()?);
+        let client = node.client(output)?;
+        let given = node.trust()?;
         let file = self.read().ok();
         let is_pinned = |kind| match file.as_ref().map(WalletFile::network) {
             _ if given.genesis.is_some() => false,

@@ -62,7 +62,8 @@ pub(super) fn summary(transaction: &Transaction, draft: &Draft, own: &[Owner]) -
         Vec::from_iter(is_own(payee).then(|| own_name.to_owned()).into_iter().chain(purpose)).join(", ")
     };
     let foreign = body.outputs.iter().filter(|payee| !is_own(payee)).map(|payee| payee.amount);
-    let (total, fee) = (Amount::checked_sum(foreign).unwrap_or_default(), body.fee().unwrap_or_default());
+    let total = Amount::checked_sum(foreign).unwrap_or_default();
+    let fee = body.fee().unwrap_or_default();
     let memo = memo_text(&body.memo);
     let payee = |payee| json!({"address": address(payee), "amount": payee.amount, "lock": payee.lock.kind(), "own": is_own(payee)});
     let payees: Vec<Value> = body.outputs.iter().map(payee).collect();

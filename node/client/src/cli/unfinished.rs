@@ -59,7 +59,8 @@ fn to_text(payments: &[Unfinished], chain: &Chain) -> String {
 /// Runs `unfinished`.
 pub async fn list(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let wallet = source.open_locked(node, output).await?;
-    let (payments, chain) = (wallet.unfinished().await?, wallet.chain());
+    let payments = wallet.unfinished().await?;
+    let chain = wallet.chain();
     output.result(&payments.iter().map(|payment| to_json(payment, chain)).collect(), || to_text(&payments, chain));
     if payments.iter().any(|payment| payment.stage == Stage::Proved) {
         output.note(
@@ -76,7 +77,8 @@ pub async fn move_wallet(node: &NodeArgs, source: &WalletSource, output: Output)
     }
     let wallet = source.open_locked(node, output).await?;
     wallet.take_over().await?;
-    let (mut payments, chain) = (wallet.unfinished().await?, wallet.chain());
+    let mut payments = wallet.unfinished().await?;
+    let chain = wallet.chain();
     payments.retain(|payment| payment.is_of_earlier_network);
     let genesis = chain.network().genesis_hash;
     let unfinished: Vec<Value> = payments.iter().map(|payment| to_json(payment, chain)).collect();

@@ -74,7 +74,8 @@ impl CreateArgs {
     }
 
     async fn run(&self, wallet: &Wallet, output: Output) -> Result<(), Error> {
-        let (page, voucher) = (self.page(wallet).await?, wallet.voucher(&self.name)?);
+        let page = self.page(wallet).await?;
+        let voucher = wallet.voucher(&self.name)?;
         let dust = Amount(timecoin_protocol::bounds::DUST_UNITS);
         if self.amount < dust {
             return Err(crate::wallet::BuildError::Dust(self.amount).into());

@@ -124,7 +124,8 @@ impl WalletFile {
             Self::Keystore(keystore) => keystore,
             Self::WatchOnly(wallet) => return Ok(wallet.keys.iter().map(Owner::from).collect()),
         };
-        let (listed, kind) = (keystore.addresses(), keystore.network());
+        let listed = keystore.addresses();
+        let kind = keystore.network();
         let saved =
             state.and_then(|state| serde_json::from_slice(&std::fs::read(state.path.join(AHEAD_FILE)).ok()?).ok());
         let is_listed = |saved: &Vec<Owner>, at: usize| {

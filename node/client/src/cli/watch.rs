@@ -96,7 +96,8 @@ impl WatchArgs {
             ));
         }
         let file = source.read()?;
-        let (home, kind) = (file.home()?, file.network());
+        let home = file.home()?;
+        let kind = file.network();
         let state = source.state(home, kind)?;
         let counter = counter(state.as_ref(), home);
         if !self.progress.exists() && counter.read(client.host()).await?.is_none() {

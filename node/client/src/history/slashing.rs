@@ -255,7 +255,8 @@ impl<'a> Stakes<'a> {
 
     /// Takes the burn out of a transaction's fee. Returns it with its correction of the provision, newest first.
     fn correct(&self, mut entry: Entry) -> Vec<Entry> {
-        let (txid, height) = (entry.txid, height_of(&entry));
+        let txid = entry.txid;
+        let height = height_of(&entry);
         let slashed = || self.found.iter().filter(|stake| stake.slashed < height);
         let spent = |is_withdrawal| {
             let is_meant = move |spender: Spender| spender.txid == txid && spender.is_withdrawal == is_withdrawal;

@@ -66,7 +66,8 @@ impl Journal {
 impl Open<'_> {
     /// Returns the attempts of an id on this network that were [kept](Journal::keep_attempts).
     pub(crate) async fn forgotten(&self, id: &str) -> Result<Vec<Transaction>, Error> {
-        let (host, mut attempts) = (self.journal.host(), Vec::new());
+        let host = self.journal.host();
+        let mut attempts = Vec::new();
         for (directory, _) in self.directories.iter().filter(|(_, is_foreign)| !is_foreign) {
             let directory = directory.join("done").join(forgotten_name(id));
             for name in host.list(directory.clone()).await?.iter().filter(|name| !name.starts_with('.')) {

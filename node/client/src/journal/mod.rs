@@ -127,7 +127,8 @@ impl Journal {
 
     /// Returns the directories that count for the wallet, and whether each is of another network.
     pub(crate) async fn directories(&self) -> Result<Vec<(PathBuf, bool)>, Error> {
-        let (name, ending) = (self.name(), format!("-{}", self.home));
+        let name = self.name();
+        let ending = format!("-{}", self.home);
         let mut directories = vec![(self.directory(), false)];
         let mut has_moved = self.host().read(self.directory().join(MOVED)).await?.is_some();
         for state in &self.others {
@@ -208,7 +209,8 @@ impl Journal {
         &self,
         all: &[(PathBuf, bool)],
     ) -> Result<Option<(Vec<Box<dyn Claim>>, Vec<(PathBuf, bool)>)>, Error> {
-        let (mut locks, mut locked) = (Vec::new(), Vec::new());
+        let mut locks = Vec::new();
+        let mut locked = Vec::new();
         for (directory, is_foreign) in all {
             if locks.is_empty() || !self.host().list(directory.join("open")).await?.is_empty() {
                 let Some(lock) = self.host().claim(directory.join("lock"), true).await? else { return Ok(None) };
@@ -331,7 +333,8 @@ impl Open<'_> {
 
     /// Saves a new or resumed record with its next attempt. Only then may that be sent.
     pub(crate) async fn save(&self, record: &mut Record, attempt: Option<Transaction>) -> Result<(), Error> {
-        let (host, mut lines) = (self.journal.host(), record.add(attempt));
+        let host = self.journal.host();
+        let mut lines = record.add(attempt);
         if is_removed(Safeguard::SaveBeforeSending) {
             lines.clear();
         }

@@ -143,7 +143,8 @@ impl Keyring {
     /// Completes the signatures of a draft. `validator` is the key of a bond.
     pub(super) async fn sign(&self, draft: &mut Draft, validator: Option<&SecretKey>) -> Result<(), Error> {
         for count in [0, ADDRESSES_MAX] {
-            let (derived, mut is_complete) = (self.derived(count), true);
+            let derived = self.derived(count);
+            let mut is_complete = true;
             draft.sign_with(|signer, digest| {
                 let own = derived.public.get(&Owner::from(signer)).and_then(|(at, _)| derived.secret.get(*at));
                 let key = own.or(validator.filter(|key| key.public() == *signer));

@@ -33,7 +33,8 @@ impl Wallet {
     /// Resumes or begins the payment of an order. The journal is read before the coins, since a payment leaves it only
     /// after a node knows it.
     pub(super) async fn prepare(&self, run: &mut Run<'_>, mut open: Open<'_>) -> Result<Step, Error> {
-        let (order, key) = (run.order, run.order.key());
+        let order = run.order;
+        let key = run.order.key();
         if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
             return Ok(Step::Wait(Error::Busy));
         }

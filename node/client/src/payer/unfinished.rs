@@ -81,7 +81,8 @@ impl Chain {
     }
 
     fn signed_transactions<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
-        let (wanted, genesis) = (draft.genesis(), self.network().genesis_hash);
+        let wanted = draft.genesis();
+        let genesis = self.network().genesis_hash;
         if wanted != genesis {
             return Err(Error::input(format!("the payment is for the network {wanted}, and the node is on {genesis}")));
         }
@@ -250,7 +251,8 @@ impl Wallet {
     /// Returns the transaction that spends an attempt's coins back, for at least the same fee.
     async fn cancellation(&self, attempt: &Transaction, fee_rate: Option<u64>) -> Result<Transaction, Error> {
         let offer = self.coins_and_prices(&[], 1).await?;
-        let (payers, sum) = (payers(&attempt.body), attempt.body.input_sum().unwrap_or_default());
+        let payers = payers(&attempt.body);
+        let sum = attempt.body.input_sum().unwrap_or_default();
         let signers = attempt.body.signers.iter().filter(|key| payers.contains(&Owner::from(*key))).copied().collect();
         let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };
         let mut body = TransactionBody {

@@ -138,7 +138,8 @@ impl Wallet {
     /// Notes that an address is in use, with all before it.
     #[cfg(target_family = "wasm")]
     pub(crate) async fn note_used(&self, owner: Owner) -> Result<(), Error> {
-        let (host, count) = (self.chain.host(), self.keys.position(&owner).map(|at| at + 1));
+        let host = self.chain.host();
+        let count = self.keys.position(&owner).map(|at| at + 1);
         if let Some(count) = count
             && self.counter.read(host).await? < Some(count)
         {
@@ -260,7 +261,8 @@ impl Wallet {
     pub async fn refund(&self, txid: Txid, part: Option<Amount>) -> Result<Order, Error> {
         let prove = || async { self.chain.prove(txid).await.map_err(|error| self.chain.naming_blocks(error)) };
         let (body, proven) = self.chain.client().at_any_node(prove).await?;
-        let (own, payers) = (self.owners().await?, payers(&body));
+        let own = self.owners().await?;
+        let payers = payers(&body);
         let received = paid_to(&body, &own);
         let amount = part.unwrap_or(received);
         let problem = match payers.first() {

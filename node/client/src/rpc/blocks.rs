@@ -145,7 +145,8 @@ impl Client {
         let mut first = view.info.first_block.0;
         // Version 0.1.0 does not name its first block.
         if first == 0 && view.info.blocks.0 > 0 {
-            let (mut missing, mut present) = (0, view.info.blocks.0);
+            let mut missing = 0;
+            let mut present = view.info.blocks.0;
             first = 1;
             while present - missing > 1 {
                 match self.call(BLOCK, json!([first, 1])).await {

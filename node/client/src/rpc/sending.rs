@@ -67,7 +67,8 @@ fn raised_ceiling(transaction: &Transaction, max_fee: Option<Amount>) -> Option<
 impl Client {
     /// Hands a transaction to a node, and replaces the node's fee ceiling by `max_fee` if necessary.
     pub(crate) async fn submit(&self, transaction: &Transaction, max_fee: Option<Amount>) -> Result<(), RpcFailure> {
-        let (method, bytes) = ("sendrawtransaction", hex::encode(encode(transaction)));
+        let method = "sendrawtransaction";
+        let bytes = hex::encode(encode(transaction));
         if raised_ceiling(transaction, max_fee).is_some() {
             match self.call(method, json!([bytes, max_fee])).await {
                 // Older nodes have neither the ceiling nor the parameter.
@@ -125,7 +126,9 @@ impl Client {
             return None;
         }
         let field = |name| explanation.pointer("/causes/0")?.get(name)?.as_str().map(printable);
-        let (kind, text, hint) = (field("reason")?, field("text")?, field("hint")?);
+        let kind = field("reason")?;
+        let text = field("text")?;
+        let hint = field("hint")?;
         // A second attempt with a higher fee would be a double spend, which may itself have to wait for a block.
         let fee = if kind == "fee" { ". A sent payment keeps its fee, and the next block makes room" } else { "" };
         Some((kind, format!("{text} ({hint}){fee}")))

@@ -176,7 +176,8 @@ impl UnlockedWallet {
             nonce: hex::encode(rand::random::<[u8; 12]>()),
         };
         let (cipher, nonce) = header.cipher(passphrase)?;
-        let (entropy, aad) = (self.phrase.entropy(), serde_json::to_vec(&header)?);
+        let entropy = self.phrase.entropy();
+        let aad = serde_json::to_vec(&header)?;
         let ciphertext = cipher
             .encrypt(&nonce, Payload { msg: entropy.as_slice(), aad: &aad })
             .map_err(|_| KeystoreError::Cipher)?;

@@ -181,7 +181,9 @@ impl PaymentRequest {
         }
         let address = rest.split('?').next().unwrap_or(rest).trim_matches(['/', ' ']);
         let (to, network) = parse_any_address(address)?;
-        let (mut amount, mut reference, mut label) = (None, None, None);
+        let mut amount = None;
+        let mut reference = None;
+        let mut label = None;
         for (name, value) in link_parameters(text) {
             let place = match name.to_ascii_lowercase().as_str() {
                 "amount" => &mut amount,

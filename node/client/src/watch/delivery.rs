@@ -51,7 +51,8 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
     }
 
     async fn try_again(&mut self, payment: Incoming, file: PathBuf, tries: u32) -> Result<(), Error> {
-        let (txid, mut failures) = (payment.txid, 0);
+        let txid = payment.txid;
+        let mut failures = 0;
         loop {
             let watch = Stopwatch::start(self.host);
             match (self.receive)(payment.clone()).await {
@@ -64,7 +65,8 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
                 Err(Declined::Refused(reason) | Declined::Unavailable(reason)) => {
                     // A payment that makes the receiver hang gets at most a tenth of its time.
                     let pause = delay(tries, REFUSED_LONGEST).max(watch.elapsed() * 10);
-                    let (seconds, place) = (seconds(pause), file.display());
+                    let seconds = seconds(pause);
+                    let place = file.display();
                     (self.note)(&format!(
                         "{txid} was not accepted: {reason}; next try in {seconds} s, kept in {place}"
                     ));

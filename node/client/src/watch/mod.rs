@@ -138,7 +138,8 @@ impl Watcher {
     /// the watcher's first block on.
     #[must_use]
     pub fn of_wallet(client: Client, addresses: Arc<dyn Addresses>, kind: NetworkKind, progress: &Path) -> Self {
-        let (trust, progress) = (Trust::default(), progress.to_owned());
+        let trust = Trust::default();
+        let progress = progress.to_owned();
         Self {
             client,
             trust,
@@ -195,7 +196,9 @@ impl Watcher {
         note(&format!("reporting payments to {whole}{address} from block {} on{resumed}", progress.from));
         let mut delivery = Delivery::open(host, state.join("refused"), receive, note).await?;
         loop {
-            let (before, watch, turn) = (progress.from, Stopwatch::start(host), self.client.turn());
+            let before = progress.from;
+            let watch = Stopwatch::start(host);
+            let turn = self.client.turn();
             let Err(error) = Box::pin(self.follow(&trust, &address, &mut progress, &mut delivery)).await;
             if !error.is_of_one_node() || matches!(error, Error::MissingBlocks { .. }) {
                 return Err(error);
@@ -355,7 +358,8 @@ impl Watcher {
         progress: &mut Progress,
         delivery: &mut Delivery<'_, impl FnMut(Incoming) -> F, impl FnMut(&str)>,
     ) -> Result<Infallible, Error> {
-        let (host, chain) = (self.client.host(), self.connect(trust, address).await?);
+        let host = self.client.host();
+        let chain = self.connect(trust, address).await?;
         self.bind(&chain, progress, &mut delivery.note).await?;
         self.check_start(&chain, progress, &mut delivery.note).await?;
         let mut news = if self.is_wallet { None } else { host.subscribe(self.client.node(), address.to_owned()).await };

@@ -106,7 +106,8 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     /// # Errors
     /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
     pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Pass, Error> {
-        let (chain, host) = (self.chain, self.chain.host());
+        let chain = self.chain;
+        let host = self.chain.host();
         let own = OwnerSet::of(owners);
         self.cover(owners, &own).await?;
         let mut listing = self.list_new(owners, is_thorough).await?;
@@ -199,10 +200,12 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         wanted: &OwnerSet,
         from: u64,
     ) -> Result<(bool, Option<u64>), Error> {
-        let (chain, txid) = (self.chain, entry.txid);
+        let chain = self.chain;
+        let txid = entry.txid;
         // The list only says which receipts to ask for.
         let proof = backlog.receipt(chain, txid).await?;
-        let (body, height) = (&proof.receipt.payment, proof.proven.height.map(|height| height.0));
+        let body = &proof.receipt.payment;
+        let height = proof.proven.height.map(|height| height.0);
         if height.is_some_and(|height| height < from) {
             return Ok((false, height));
         }
@@ -210,7 +213,8 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         let mut has_any = false;
         for (owner, amount, state) in stakes.iter().filter(|(owner, ..)| wanted.contains(owner)) {
             has_any = true;
-            let (amount, address) = (format_time(*amount), chain.address(owner));
+            let amount = format_time(*amount);
+            let address = chain.address(owner);
             (self.delivery.note)(&format!(
                 "{txid} brings {amount} TIME of {state} money to {address}. It is not delivered as a payment, now or \
                  later, since a tenth of it can be slashed until it is spent"

@@ -113,7 +113,8 @@ impl DevArgs {
         let mut signals = StopSignals::for_server().map_err(Failure::Runtime)?;
         let home = self.home()?;
         // On another thread, so that signals are heard while the disk hangs.
-        let (args, path) = (self.clone(), home.path().to_owned());
+        let args = self.clone();
+        let path = home.path().to_owned();
         let mut prepared = tokio::task::spawn_blocking(move || args.devnet(&path));
         let devnet = tokio::select! {
             devnet = &mut prepared => devnet.map_err(|panic| Failure::Runtime(panic.into()))??,

@@ -73,7 +73,8 @@ impl Limits {
     /// # Errors
     /// Either was paid within the interval. Nothing is recorded then.
     pub fn claim(&mut self, owner: Owner, ip: IpAddr, now: Instant) -> Result<(), Refusal> {
-        let (address, line) = (Claimant::Owner(owner), Claimant::line(ip));
+        let address = Claimant::Owner(owner);
+        let line = Claimant::line(ip);
         if let Some(left) = self.left(&address, now) {
             return Err(Refusal::Address(left));
         }

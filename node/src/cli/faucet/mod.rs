@@ -176,8 +176,9 @@ impl Faucet {
             Some(_) => Offer::MoneyOrWallet,
             None => Offer::Money,
         };
-        let (amount, interval, refill) =
-            (self.payer.amount().to_string(), format!("{} h", self.hours), self.payer.address());
+        let amount = self.payer.amount().to_string();
+        let interval = format!("{} h", self.hours);
+        let refill = self.payer.address();
         Page { amount: &amount, interval: &interval, refill: &refill, answer }.offering(offer)
     }
 }

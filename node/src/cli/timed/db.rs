@@ -201,7 +201,8 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     let (config, maintenance) = open(&arguments.files)?;
     let genesis = read_genesis(&config.genesis)?;
     let progress = |text: &str| output.detail(text);
-    let (mut done, mut to_fetch) = (Vec::new(), Heights::default());
+    let mut done = Vec::new();
+    let mut to_fetch = Heights::default();
     done.extend(
         maintenance.adopt_rescued(&genesis)?.then(|| "the data that the node had saved was put back".to_owned()),
     );

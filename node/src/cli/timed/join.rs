@@ -90,7 +90,8 @@ pub(super) async fn fetch(
             format!("fetching a genesis file takes 1 to {DESCRIPTION_PEERS_MAX} peers, and --bootstrap names {count}");
         return Err(Failure::input(text));
     }
-    let (mut answers, mut failures) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut failures = Vec::new();
     let mut are_unreachable = true;
     for (given, outcomes) in peers.iter().zip(ask_patiently(peers, warn).await) {
         for (address, outcome) in outcomes {

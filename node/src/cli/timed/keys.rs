@@ -65,7 +65,8 @@ impl KeysArgs {
 
     /// Returns the paths from the flags, falling back to the configuration.
     fn files(&self) -> Result<KeyFiles, Failure> {
-        let (node, validator) = (self.node_key.clone(), self.validator_key.clone());
+        let node = self.node_key.clone();
+        let validator = self.validator_key.clone();
         if self.config.is_none() && (node.is_some() || validator.is_some()) {
             return Ok(KeyFiles { node, validator, history: None });
         }

@@ -57,7 +57,8 @@ struct Monitor {
 
 /// Logs for as long as it is polled.
 pub async fn run(view: &View) -> Infallible {
-    let (mut monitor, mut subscription) = (Monitor::default(), view.subscribe());
+    let mut monitor = Monitor::default();
+    let mut subscription = view.subscribe();
     let mut reads = tokio::time::interval(Duration::from_millis(EVENT_COUNT_INTERVAL_MS));
     reads.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -148,7 +149,8 @@ impl Monitor {
         if std::mem::replace(&mut self.vote, now) == now {
             return;
         }
-        let (vote, height) = (now.map_or("none", Vote::word), state.height.0);
+        let vote = now.map_or("none", Vote::word);
+        let height = state.height.0;
         match now {
             Some(Vote::Waiting) => tracing::info!(vote, height, "this validator waits for a seat"),
             Some(Vote::Seat) => tracing::info!(vote, height, "this validator has a seat"),
@@ -160,7 +162,8 @@ impl Monitor {
     }
 
     fn log_quorum(&mut self, view: &View, heard: &Heard) {
-        let (share, heard_percent) = (percent(heard.weight.0, heard.total.0), heard_percent(heard));
+        let share = percent(heard.weight.0, heard.total.0);
+        let heard_percent = heard_percent(heard);
         match (self.had_quorum, heard.is_quorum()) {
             (Some(true), true) | (Some(false), false) => return,
             (None, false) if self.ticks < STARTUP_TICKS => return,
@@ -194,7 +197,8 @@ impl Monitor {
 
     fn log_watched(&mut self, view: &View) {
         for (validator, condition) in watched::conditions(view) {
-            let (name, key) = (validator.name.as_str(), validator.key);
+            let name = validator.name.as_str();
+            let key = validator.key;
             match (self.conditions.get(&key), condition) {
                 (Some(known), _) if *known == condition => continue,
                 (None, Err(_)) if self.ticks < STARTUP_TICKS => continue,

@@ -21,7 +21,8 @@ pub async fn show(view: &View, output: Output) -> Infallible {
     let mut warn_at = Instant::now();
     loop {
         ticks.tick().await;
-        let (height, peers) = (view.state.load().height.0, view.peers_height.load(Ordering::Relaxed));
+        let height = view.state.load().height.0;
+        let peers = view.peers_height.load(Ordering::Relaxed);
         let state = SyncState::of(view);
         let text = if matches!(state, SyncState::Holding(_)) {
             state.to_string()

@@ -90,7 +90,8 @@ impl Behaviour {
     pub(crate) fn new(config: &NetworkConfig, extras: Extras) -> Result<(Self, Port), NetworkError> {
         let optional = transport::available(&extras.optional_listen);
         let to_swarm = optional.map(|address| ToSwarm::ListenOn { opts: ListenOpts::new(address.clone()) }).collect();
-        let (now, counters) = (Instant::now(), Counters::default());
+        let now = Instant::now();
+        let counters = Counters::default();
         let (command_sender, commands) = mpsc::channel(NETWORK_COMMANDS_MAX);
         let (control_sender, controls) = mpsc::unbounded_channel();
         let mut active = config.active.clone();

@@ -154,7 +154,8 @@ impl Gossip {
 
     /// Forwards valid payments, unless their sender has reached all peers (N-43).
     fn forward_payments(&self, main: &mut Gossipsub, manager: &PeerManager, message: &Waiting) {
-        let (validators, from) = (manager.validators.load(), &message.1);
+        let validators = manager.validators.load();
+        let from = &message.1;
         // Peers outside the mesh count too, since an ignored message is not advertised to them.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
         if is_delivered && !manager.needs_relays() {
@@ -181,7 +182,8 @@ impl Gossip {
         // Other topics are not subscribed to.
         let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
         self.handles.gossip_bytes.count_new(topic, message.data.len());
-        let (now, waiting) = (Instant::now(), (message_id, peer, message.data.len()));
+        let now = Instant::now();
+        let waiting = (message_id, peer, message.data.len());
         let mut permit = None;
         if topic == Topic::Transactions {
             permit = manager.peers.get(&peer).and_then(|it| it.budgets.permit_for_transactions(message.data.len()));

@@ -105,7 +105,9 @@ impl ShortIds {
     /// Returns the short form of this node's bundle, and remembers its values. Only a lone batch
     /// of payment votes has a short form, so blocks never depend on it.
     pub fn shorten(&mut self, bundle: &[u8]) -> Option<Vec<u8>> {
-        let (batch, digest, mut ids) = (lone_batch(bundle)?, digest(bundle), Vec::new());
+        let batch = lone_batch(bundle)?;
+        let digest = digest(bundle);
+        let mut ids = Vec::new();
         for (flag, value) in values(&batch) {
             let id @ [first, rest @ ..] = short_id(&value, &digest);
             if self.young.contains(&value) && self.find(id, &digest) == Some(value) {
@@ -127,7 +129,8 @@ impl ShortIds {
     pub fn expand(&mut self, message: &[u8]) -> Option<Vec<u8>> {
         let (key, body) = split(message, SHORT)?;
         let (epoch, ids, signature): (Epoch, Vec<u8>, Signature) = decode(body, BATCH_BYTES_MAX).ok()?;
-        let (mut rest, mut found) = (ids.as_slice(), Vec::new());
+        let mut rest = ids.as_slice();
+        let mut found = Vec::new();
         // Reading on after an unknown id keeps the full values behind it, which later bundles name.
         while let Some((&first, tail)) = rest.split_first().filter(|_| found.len() <= VOTES_PER_BATCH_MAX) {
             let value;

@@ -182,7 +182,8 @@ impl Requests {
         Question { kind, body, .. }: Question,
         channel: ResponseChannel<Answer>,
     ) -> Option<Event> {
-        let (now, is_validator) = (Instant::now(), manager.is_validator(&peer));
+        let now = Instant::now();
+        let is_validator = manager.is_validator(&peer);
         if kind == RequestKind::Query && !is_validator {
             return None; // only validators poll (S-12)
         }

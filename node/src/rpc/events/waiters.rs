@@ -103,7 +103,8 @@ impl Waiters {
 
 /// Looks up every awaited transaction after events were lost.
 async fn catch_up(view: &Arc<View>, waiters: &Arc<Waiters>) {
-    let (view, waiters) = (Arc::clone(view), Arc::clone(waiters));
+    let view = Arc::clone(view);
+    let waiters = Arc::clone(waiters);
     let look = move || {
         let txids: Vec<Txid> = waiters.by_txid.iter().map(|entry| *entry.key()).collect();
         for txid in txids {

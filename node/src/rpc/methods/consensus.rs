@@ -277,7 +277,8 @@ fn signed(last: &CommittedBlock, state: &ChainState, key: &PublicKey) -> Option<
 }
 
 fn consensus_info(context: &Context, _: &Args) -> Result<ConsensusInfo, RpcError> {
-    let (state, gauges) = (context.view.state.load(), context.view.gauges.load());
+    let state = context.view.state.load();
+    let gauges = context.view.gauges.load();
     let params = &context.view.genesis.params;
     let height = state.height.next();
     // The gauges may lag by a block, in which case the round is 0.

@@ -122,7 +122,8 @@ fn pool_entry(pool: &view::Pool, entry: &PoolEntry) -> api::PoolEntry {
     let time_ms = entry.admitted_at.millis();
     let mut status = status_of(&entry.status);
     status.conflict.get_or_insert(entry.admitted.conflict);
-    let (size, fee) = (entry.admitted.bytes, entry.admitted.fee);
+    let size = entry.admitted.bytes;
+    let fee = entry.admitted.fee;
     api::PoolEntry { status, size, fee, time: time_ms / 1_000, time_ms, depends, _more: () }
 }
 

@@ -153,7 +153,8 @@ fn busy(context: &Context, txid: Txid) -> NotSent {
 async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Result<Txid, NotSent> {
     let txid = transaction.txid();
     check_admitting(&context.view)?;
-    let (view, body) = (&context.view, &transaction.body);
+    let view = &context.view;
+    let body = &transaction.body;
     let fee_rate = view.state.load().rules.limits().fee_rate_milli(
         body.fee().unwrap_or_default(),
         transaction.encoded_len(),
@@ -200,7 +201,9 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
 pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> Result<Vec<Submission>, RpcError> {
     let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
     let terms = Terms::of(&args)?;
-    let (mut answers, mut sending, mut parents) = (Vec::with_capacity(transactions.len()), Vec::new(), HashSet::new());
+    let mut answers = Vec::with_capacity(transactions.len());
+    let mut sending = Vec::new();
+    let mut parents = HashSet::new();
     let mut postponed = HashSet::new();
     for transaction in transactions {
         let spends = |txids: &HashSet<Txid>| transaction.body.outpoints().any(|input| txids.contains(&input.txid));
@@ -213,7 +216,8 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
         }
         // The child of a payment that must be sent again would fail as if its input did not exist.
         let is_postponed = spends(&postponed);
-        let (context, txid) = (&context, transaction.txid());
+        let context = &context;
+        let txid = transaction.txid();
         parents.insert(txid);
         sending.push(async move {
             (txid, if is_postponed { Err(busy(context, txid)) } else { send(context, transaction, terms).await })

@@ -160,7 +160,8 @@ fn settings(view: &View) -> String {
         NetworkKind::Devnet => false,
     };
     let checkpoints = Vec::from_iter(is_useful.then(|| Checkpoint::of(&state).to_string()));
-    let (wallet, faucet) = (view.invitation.wallet.get(), &view.invitation.faucet);
+    let wallet = view.invitation.wallet.get();
+    let faucet = &view.invitation.faucet;
     json!({"rpc": "../", "genesis": view.genesis_hash, "checkpoints": checkpoints, "wallet": wallet, "faucet": faucet})
         .to_string()
 }

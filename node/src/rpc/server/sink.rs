@@ -55,7 +55,8 @@ impl Subscriptions {
             return Err(RpcError::over_limit(code::TOO_MANY_SUBSCRIPTIONS, SUBSCRIPTIONS_PER_CONNECTION_MAX, what));
         }
         // JavaScript numbers hold 53 bits.
-        let (id, ended) = (rand::random::<u64>() >> 11, CancellationToken::new());
+        let id = rand::random::<u64>() >> 11;
+        let ended = CancellationToken::new();
         open.insert((method.name, id), ended.clone());
         let head = format!(r#"{{"jsonrpc":"2.0","method":"{notification}","params":{{"subscription":{id},"#);
         Ok(Sink {

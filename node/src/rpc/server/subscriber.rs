@@ -107,7 +107,8 @@ impl Subscriber {
     pub(super) async fn new(topic: Topic, args: &Args, sink: Sink, context: Arc<Context>) -> Result<Self, RpcError> {
         let filter = filter(topic, args, &context)?;
         // Subscribe before reading the chain, so that no block is missed in between.
-        let (feed, progress) = (Feed::new(&filter, &context), Progress::new(args, &context)?);
+        let feed = Feed::new(&filter, &context);
+        let progress = Progress::new(args, &context)?;
         if let Some(Progress { next, .. }) = progress {
             let owner = filter.owner();
             context.blocking(move |context| next_block(context, owner.as_ref(), next)).await?;
@@ -117,7 +118,8 @@ impl Subscriber {
 
     /// Sends notifications until the client unsubscribes or lags, or the node stops.
     pub(super) async fn run(mut self) {
-        let (ended, stop) = (self.sink.ended.clone(), self.context.stop.clone());
+        let ended = self.sink.ended.clone();
+        let stop = self.context.stop.clone();
         let error = tokio::select! {
             biased;
             () = ended.cancelled() => return,

@@ -62,7 +62,8 @@ pub(super) fn weight(view: &View) -> Option<Check> {
 pub(super) fn reachable(view: &View) -> Option<Check> {
     let own = view.swarm.local_addresses.load();
     let is_member = view.validator.is_some_and(|key| view.state.load().is_validator(&key));
-    let (relays, sentries) = (own.circuits.len(), own.sentries());
+    let relays = own.circuits.len();
+    let sentries = own.sentries();
     let through = format!("through {relays} of its {sentries} reserved peers");
     let (outcome, text) = match (own.is_hidden(), own.reach) {
         _ if !is_member => return None,

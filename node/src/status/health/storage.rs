@@ -13,7 +13,8 @@ use timecoin_protocol::validator::Height;
 
 /// Reads the data directory, or returns the previous result if that is slow.
 pub(super) fn read_data(view: &View) -> Option<DataRead> {
-    let (chain, genesis) = (Arc::clone(&view.chain), Arc::clone(&view.genesis));
+    let chain = Arc::clone(&view.chain);
+    let genesis = Arc::clone(&view.genesis);
     let height = view.state.load().height;
     view.disks.data.get(move || DataRead {
         error: read_error(&chain, &genesis, height),

@@ -150,7 +150,8 @@ impl<'a> ValidatorStatuses<'a> {
     fn expected_weight(&self, bonded: &Validator) -> Weight {
         let Validator { key, weight: bond, .. } = bonded;
         let Some(steps) = self.steps else { return *bond };
-        let (before, step) = (real_weight(&self.next, key).0, bond.0.div_ceil(steps));
+        let before = real_weight(&self.next, key).0;
+        let step = bond.0.div_ceil(steps);
         let signs = self.state.has_signed(key) || (before > 0 && !self.is_fading(key));
         let after = match self.state.validators.index_of(key) {
             None => before,
@@ -255,7 +256,8 @@ impl<'a> ValidatorStatuses<'a> {
 
     /// Returns the status of a key whose bond is enough for a vote.
     fn staying(&self, key: &PublicKey) -> ValidatorStatus {
-        let (weight, bond) = (self.state.validators.weight_of(key), self.bond(key));
+        let weight = self.state.validators.weight_of(key);
+        let bond = self.bond(key);
         let vote = match weight {
             Weight(0) => Vote::Waiting,
             Weight::SEAT => Vote::Seat,

@@ -176,7 +176,8 @@ impl BlockStore {
     /// Lists all damaged blocks of the segment with this number, since damage seldom hits only one.
     pub fn survey(&self, number: u64) {
         let is_new = |height: &Height| self.has(*height) && lock(&self.damaged).range_with(*height).is_none();
-        let (mut found, mut cause) = (Heights::default(), None);
+        let mut found = Heights::default();
+        let mut cause = None;
         for height in heights_of(number).filter(is_new) {
             if let Some(error) = self.read(height).err().filter(|error| error.damaged().is_some() && self.has(height)) {
                 found.insert(height..=height);

@@ -95,7 +95,8 @@ fn damaged(cause: &str) -> io::Error {
 
 /// Reads the slot of a block, if the segment has one.
 fn read_slot(file: &dyn StorageBackend, height: Height) -> io::Result<Option<Slot>> {
-    let (at, file_bytes) = ((slot_of(height) * SLOT_BYTES) as u64, file.len()?);
+    let at = (slot_of(height) * SLOT_BYTES) as u64;
+    let file_bytes = file.len()?;
     if at + SLOT_BYTES as u64 > file_bytes {
         return Ok(None);
     }
@@ -171,7 +172,8 @@ impl Writer {
             }
             data.extend_from_slice(&block.bytes);
         }
-        let (start, whole_bytes) = (self.page, data.len() / PAGE_BYTES * PAGE_BYTES);
+        let start = self.page;
+        let whole_bytes = data.len() / PAGE_BYTES * PAGE_BYTES;
         self.page += whole_bytes as u64;
         self.tail = data.get(whole_bytes..).unwrap_or_default().to_vec();
 

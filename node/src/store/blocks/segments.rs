@@ -153,7 +153,8 @@ impl Segments {
     pub fn bytes(&self) -> u64 {
         let writing = lock(&self.writing);
         let open = writing.open.as_ref().map(|(number, writer)| (*number, writer.bytes()));
-        let (counted, changes) = (writing.closed_bytes, writing.changes);
+        let counted = writing.closed_bytes;
+        let changes = writing.changes;
         drop(writing);
         let closed_bytes = counted.unwrap_or_else(|| {
             let numbers = self.numbers().unwrap_or_default().into_iter();

@@ -50,7 +50,8 @@ fn entry(kind: u8, checksum: u128) -> [u8; 8] {
 
 impl Expected {
     fn at(&mut self, offset: u64) -> &mut [u8; 8] {
-        let (page, pages) = (offset / PAGE_BYTES, CHUNK_PAGES as u64);
+        let page = offset / PAGE_BYTES;
+        let pages = CHUNK_PAGES as u64;
         let chunk = self.chunks.entry(page / pages).or_insert_with(|| Box::new([[UNKNOWN; 8]; CHUNK_PAGES]));
         match chunk.get_mut((page % pages) as usize) {
             Some(entry) => entry,

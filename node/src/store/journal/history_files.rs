@@ -113,7 +113,8 @@ fn durable_copy(path: &Path) -> Option<StoredJournal> {
 /// # Errors
 /// The history is missing, retired or in use, `to` exists, or an I/O error occurred.
 pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreError> {
-    let (configured, at) = (&at.path, &at.current());
+    let configured = &at.path;
+    let at = &at.current();
     if to.exists() {
         return Err(StoreError::ExportExists { path: to.to_owned() });
     }

@@ -121,7 +121,8 @@ fn owner(key: PublicKey, network: GenesisHash) -> [u8; 32] {
 }
 
 fn fields(owner: &[u8; 32], tip: Height, number: u64) -> Fields {
-    let (tip, number) = (tip.0.to_le_bytes(), number.to_le_bytes());
+    let tip = tip.0.to_le_bytes();
+    let number = number.to_le_bytes();
     let hash = blake3::keyed_hash(owner, [tip, number].as_flattened());
     [tip, number, hash.as_bytes().first_chunk().copied().unwrap_or_default()]
 }

@@ -103,7 +103,8 @@ impl Content {
         let (header, content) = bytes.split_at_checked(ENTRY_HEADER_BYTES)?;
         let (number, rest) = header.split_first_chunk::<8>()?;
         let (length, sum) = rest.split_first_chunk::<8>()?;
-        let (number, length) = (u64::from_le_bytes(*number), u64::from_le_bytes(*length));
+        let number = u64::from_le_bytes(*number);
+        let length = u64::from_le_bytes(*length);
         let is_whole = length == content.len() as u64 && checksum(key, number, length, content) == sum;
         is_whole.then_some((number, Self(bytes)))
     }
@@ -326,7 +327,8 @@ impl LogFile {
         self.head = self.read_head()?;
         let Some(head) = self.head else { return Ok(Vec::new()) };
         let mut contents = Vec::new();
-        let (mut at, mut last) = (head.start, head.start);
+        let mut at = head.start;
+        let mut last = head.start;
         while let Some((number, content)) = self.read_entry(&head.key, at)? {
             if !contents.is_empty() && number != self.next_number {
                 break;

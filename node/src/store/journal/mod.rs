@@ -470,7 +470,8 @@ const NOTHING: [NewItem<'static>; 0] = [];
 
 /// Decodes a log entry into its state and records.
 fn decoded(content: &Content) -> Result<(Option<JournalHead>, Vec<LogItem>), redb::Error> {
-    let (mut values, mut items) = (content.values(), Vec::new());
+    let mut values = content.values();
+    let mut items = Vec::new();
     let head = values.decode()?;
     while let Some(item) = values.decode()? {
         items.push(item);

@@ -64,7 +64,8 @@ pub fn catch_up(published: &Published, blocks: &BlockStore) -> Result<bool, Stor
     if end >= checkpoint {
         return Ok(false);
     }
-    let (first, kept) = (end.next(), blocks.kept());
+    let first = end.next();
+    let kept = blocks.kept();
     let heights = kept.ranges().flat_map(|run| first.max(*run.start()).0..=checkpoint.min(*run.end()).0);
     let mut keys = Vec::new();
     let mut last = checkpoint;

@@ -17,7 +17,8 @@ use timecoin_protocol::transaction::Utxo;
 /// Checks the state and both tables of outputs against the header of the checkpoint's block, or
 /// against genesis.
 pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -> Result<ChainState, StoreError> {
-    let (file, base) = (StoreFile::Ledger, Base::of(ledger)?);
+    let file = StoreFile::Ledger;
+    let base = Base::of(ledger)?;
     let (state, _) = base.resume(blocks)?;
     let fault = |what: &str| file.corrupt(format!("{what} after block {} is not what its header names", state.height));
     if state.height.0 == 0 {
@@ -63,7 +64,8 @@ fn owned(base: &Base, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
 
 /// Checks that a block and its transactions are indexed, including by recipient and by memo.
 pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), StoreError> {
-    let (file, header) = (StoreFile::Ledger, &block.block.header);
+    let file = StoreFile::Ledger;
+    let header = &block.block.header;
     let height = header.height;
     let lacks = |what: String| file.corrupt(format!("its indexes lack {what} of block {height}"));
     if file.read(|| ledger.height_of(&header.hash()))? != Some(height) {

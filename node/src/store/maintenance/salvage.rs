@@ -27,7 +27,8 @@ impl Maintenance {
     /// Copies the intact blocks, to the segments if the directory has migrated. The old file is saved.
     pub(super) fn salvage_blocks(&self, network: GenesisHash) -> Result<(), StoreError> {
         let path = link_target(&self.path(StoreFile::Blocks));
-        let (old, part) = (Scratch::open(&path)?, path.with_extension("salvage"));
+        let old = Scratch::open(&path)?;
+        let part = path.with_extension("salvage");
         let version = old.as_ref().map_or(Ok(0), |old| version_of(old, network))?;
         remove(&part)?;
         let files =
@@ -81,7 +82,8 @@ fn copy_readable(old: Scratch, path: &Path) -> io::Result<()> {
 
 /// Returns the version that the file states, or 0. Refuses another network or a later version.
 fn version_of(old: &Scratch, network: GenesisHash) -> Result<u32, StoreError> {
-    let (file, mut version) = (StoreFile::Blocks, 0);
+    let file = StoreFile::Blocks;
+    let mut version = 0;
     raw::salvage(old, META.name(), &mut |key, value| {
         if key == META_SCHEMA.as_bytes() {
             version = value.try_into().map_or(0, u32::from_le_bytes);
@@ -98,7 +100,8 @@ fn version_of(old: &Scratch, network: GenesisHash) -> Result<u32, StoreError> {
 }
 
 fn copy_blocks(old: &Scratch, files: &BlockFiles) -> Result<(), StoreError> {
-    let (mut batch, mut bytes) = (Vec::<CommittedBlock>::new(), 0);
+    let mut batch = Vec::<CommittedBlock>::new();
+    let mut bytes = 0;
     let store = |batch: Vec<CommittedBlock>| files.restore(&batch.iter().collect::<Vec<_>>());
     raw::salvage(old, table::BLOCKS.name(), &mut |_, row| {
         batch.extend(decode(row).ok());

@@ -52,7 +52,8 @@ impl Maintenance {
             BlockFiles::look_at(dir, genesis.hash())?; // refuses another network
             retained::files_in(dir).chain([reserve_of(dir)]).try_for_each(|file| remove(&file))?;
         }
-        let (files, database) = (self.open_blocks(genesis)?, self.open(StoreFile::Ledger)?);
+        let files = self.open_blocks(genesis)?;
+        let database = self.open(StoreFile::Ledger)?;
         match layout_of(StoreFile::Ledger, &database, genesis.hash())? {
             Layout::Current => {}
             Layout::None => return Err(StoreError::NoData { dir: dir.to_owned() }),

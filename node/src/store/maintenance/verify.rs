@@ -188,7 +188,8 @@ impl Check<'_> {
     /// Returns the last usable height, as a start finds it. Notes a durable block that cuts it short.
     fn tip(&mut self, files: &BlockFiles, checkpoint: Height, head: Option<JournalHead>) -> Result<Height, StoreError> {
         let written = files.written(checkpoint)?;
-        let (next, journal_tip) = (written.last.next(), head.as_ref().map(|head| head.tip));
+        let next = written.last.next();
+        let journal_tip = head.as_ref().map(|head| head.tip);
         let waiting = files.last_beyond(written)?;
         let was_recorded = files.recorded_tip()? >= next;
         match files.read(next) {
@@ -209,7 +210,8 @@ impl Check<'_> {
 
     /// Checks every kept block, and its rows in the indexes of `ledger`.
     fn blocks(&mut self, blocks: &BlockStore, mut ledger: Option<Overlay>, sets: KnownSets) -> Result<(), StoreError> {
-        let (kept, tip) = (blocks.kept(), blocks.tip());
+        let kept = blocks.kept();
+        let tip = blocks.tip();
         let mut check = ChainCheck::new(self.genesis, sets, if self.signatures { Height(1) } else { tip })?;
         let work = LongWork::counted("checking the blocks", kept.len());
         for height in kept.iter() {

@@ -252,7 +252,8 @@ impl Files {
         checkpoints: impl FnOnce(&Arc<Published>) -> Result<Checkpoints, StoreError>,
     ) -> Result<Opened, StoreError> {
         let Self { mut journal, owner, configured, blocks, folder, ledger: mut database, lock } = self;
-        let (dir, network) = (lock.as_deref().map(DirectoryLock::dir), genesis.hash());
+        let dir = lock.as_deref().map(DirectoryLock::dir);
+        let network = genesis.hash();
         let layout = schema::update(StoreFile::Ledger, &database, network)?;
         let is_new_ledger = layout != Layout::Current;
         if !is_new_ledger && schema::layout_of(StoreFile::Blocks, &blocks, network)? == Layout::None {

@@ -155,7 +155,8 @@ pub(in crate::store) fn remove_parts(dir: &Path) -> Result<(), StoreError> {
 pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), StoreError> {
     remove(&dir.join(UNFINISHED))?;
     let next = dir.join(FINISHED);
-    let (new_ledger, new_blocks) = (next.join(StoreFile::Ledger.name()), next.join(StoreFile::Blocks.name()));
+    let new_ledger = next.join(StoreFile::Ledger.name());
+    let new_blocks = next.join(StoreFile::Blocks.name());
     if next.join(DOWNLOAD).exists() {
         load_download(dir, genesis).or_else(give_up)?;
     }
@@ -210,7 +211,8 @@ fn load_download(dir: &Path, genesis: &Genesis) -> Result<(), SnapshotError> {
 
 /// Moves a database from `next` to `dir`, unless that is done. A link stays, and may lead to another disk (D-8).
 fn put_in_place(file: StoreFile, next: &Path, dir: &Path) -> std::io::Result<()> {
-    let (source, name) = (next.join(file.name()), dir.join(file.name()));
+    let source = next.join(file.name());
+    let name = dir.join(file.name());
     let target = link_target(&name);
     let staged = if name.is_symlink() { target.with_extension(FINISHED) } else { source.clone() };
     if staged != source && source.exists() {

@@ -131,9 +131,12 @@ impl Download {
     /// Fetches all parts, from all peers that have them.
     async fn fetch_parts(self: &Arc<Self>) -> Result<(), SnapshotError> {
         let parts = self.missing.count();
-        let (begin, mut reported, mut progress) =
-            (Instant::now(), Instant::now(), (Instant::now(), self.missing.stage()));
-        let (mut asked, mut refused, mut workers) = (HashSet::new(), Vec::new(), JoinSet::new());
+        let begin = Instant::now();
+        let mut reported = Instant::now();
+        let mut progress = (Instant::now(), self.missing.stage());
+        let mut asked = HashSet::new();
+        let mut refused = Vec::new();
+        let mut workers = JoinSet::new();
         let mut last_part = (Instant::now(), parts);
         loop {
             let missing = self.missing.count();
@@ -227,7 +230,8 @@ impl Download {
     /// Asks a peer that refused a part whether newer snapshots have replaced this one. Only a
     /// proven offer counts, so a dishonest peer cannot end the download.
     async fn check_replaced(&self, peer: PeerId) {
-        let (view, header) = (self.fetcher.view(), &self.handover.block.block.header);
+        let view = self.fetcher.view();
+        let header = &self.handover.block.block.header;
         let epochs = SNAPSHOT_EPOCHS * SNAPSHOTS_KEPT as u64;
         let claimed_age = view.peers_height.load(Ordering::Relaxed).saturating_sub(header.height.0);
         if claimed_age >= KeptSnapshots::distance(&view.genesis)

@@ -210,7 +210,9 @@ impl Fetcher {
     /// Returns a peer's snapshot if it is ahead of this node and on the chain.
     async fn offer(&self, peer: PeerId) -> Option<Handover> {
         let body = self.requests.ask(peer, SnapshotRequest::Latest).await?;
-        let (view, checkpoints, now_ms) = (Arc::clone(self.view()), self.checkpoints.clone(), date().millis());
+        let view = Arc::clone(self.view());
+        let checkpoints = self.checkpoints.clone();
+        let now_ms = date().millis();
         let checked = spawn_blocking(move || {
             let Ok(Response::Snapshot(SnapshotPiece::Handover(handover))) =
                 Response::decode(RequestKind::Snapshot, &body)

@@ -60,7 +60,8 @@ pub async fn show(State(site): State<Arc<Site>>, root: Root, headers: HeaderMap)
     site.changed(&Subject::Blocks, &headers).await?;
     let frame = site.live_frame(root, "network", site.version(&Subject::Blocks));
     let view = &site.context.view;
-    let (peers, state) = (view.peers.load(), view.state.load_full());
+    let peers = view.peers.load();
+    let state = view.state.load_full();
     let said = match SyncState::of(view) {
         SyncState::FetchingBlocks if peers.is_empty() => {
             format!("This node has no connection; its last block is {}.", state.height)

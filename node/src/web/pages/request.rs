@@ -69,7 +69,9 @@ pub async fn show(
         Err(error) => return site.no_address(root, &text, &error),
     };
     let field = |name| parameter(query.as_deref(), name).unwrap_or_default();
-    let (amount, reference, label) = (field("amount"), field("reference"), field("label"));
+    let amount = field("amount");
+    let reference = field("reference");
+    let label = field("label");
     let made = make(&site, owner, amount.trim(), &reference, &label).map_err(|problem| sentence(&problem.to_string()));
     let status = if made.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
     let address = Id::new(site.context.address(&owner));
@@ -85,7 +87,8 @@ fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> R
     if reference.len() > memo_bytes_max {
         return Err(Problem::Reference(reference.len(), memo_bytes_max));
     }
-    let (reference, label) = (reference.to_owned(), label.to_owned());
+    let reference = reference.to_owned();
+    let label = label.to_owned();
     let request = PaymentRequest { to, network: site.context.network(), amount, reference, label };
     request.uri()?;
     let uri = Invoice::new(request, None).to_string();

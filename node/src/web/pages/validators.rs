@@ -101,10 +101,12 @@ pub(super) fn members<'a>(
     all: &ValidatorStatuses<'_>,
     shown: impl Iterator<Item = &'a PublicKey>,
 ) -> Vec<Member> {
-    let (seen, is_online) = (view.participation.load(), online(view));
+    let seen = view.participation.load();
+    let is_online = online(view);
     let total = real_total(&state.validators);
     let member = |key: &PublicKey| {
-        let (weight, bond) = (real_weight(&state.validators, key), all.bond(key));
+        let weight = real_weight(&state.validators, key);
+        let bond = all.bond(key);
         let is_missing = state.validators.index_of(key).is_some() && !is_online(key);
         let mut words = words(key, all, is_missing);
         if view.validator == Some(*key) {

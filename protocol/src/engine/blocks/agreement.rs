@@ -129,7 +129,8 @@ impl Blocks {
             let proposal = Arc::clone(&candidate.proposal);
             self.record_candidate(&proposal, payments, cx);
         }
-        let (height, locks) = (cx.chain.next_height(), self.rounds.agreement.locks());
+        let height = cx.chain.next_height();
+        let locks = self.rounds.agreement.locks();
         let Some(vote) = cx.vote_for_block((height, round, phase), block, locks) else { return };
         self.rounds.keep_vote(index, vote);
         if locks.valid != self.rounds.recorded_proof

@@ -102,8 +102,10 @@ fn prevotes_of(
     proof: &[CommitSignature],
     cx: &StepContext<'_>,
 ) -> impl Iterator<Item = BlockVote> {
-    let (chain, phase) = (cx.chain, BlockPhase::Prevote);
-    let (epoch, height) = (chain.state.epoch, chain.next_height());
+    let chain = cx.chain;
+    let phase = BlockPhase::Prevote;
+    let epoch = chain.state.epoch;
+    let height = chain.next_height();
     proof.iter().filter_map(move |CommitSignature { validator, signature }| {
         let voter = chain.validators().at(*validator)?.key;
         Some(BlockVote { epoch, height, round, phase, block: Some(block), voter, signature: *signature })

@@ -104,7 +104,8 @@ impl Blocks {
     /// Handles a proposal whose signature is verified.
     pub fn on_proposal(&mut self, from: Option<PeerTag>, proposal: Proposal, cx: &mut StepContext<'_>) {
         self.recognize_proposal(&proposal, cx);
-        let (header, state) = (&proposal.block.header, &cx.chain.state);
+        let header = &proposal.block.header;
+        let state = &cx.chain.state;
         let height = cx.chain.next_height();
         if header.height >= state.height && state.validators.index_of(&proposal.proposer).is_some() {
             self.attendance.note_proposer(proposal.proposer, false); // even a late one counts
@@ -152,7 +153,8 @@ impl Blocks {
 
     /// Checks that a proposal signed by our key is in the vote history (D-17).
     fn recognize_proposal(&self, proposal: &Proposal, cx: &mut StepContext<'_>) {
-        let (header, height) = (&proposal.block.header, cx.chain.next_height());
+        let header = &proposal.block.header;
+        let height = cx.chain.next_height();
         let is_live = header.height >= height && header.epoch >= cx.chain.state.epoch;
         if !cx.signer.is_own(&proposal.proposer) || !is_live {
             return;
@@ -169,7 +171,8 @@ impl Blocks {
 
     /// Queues a proposal of the current height for evaluation.
     pub(super) fn take_candidate(&mut self, from: Option<PeerTag>, proposal: Arc<Proposal>, cx: &mut StepContext<'_>) {
-        let (round, hash) = (proposal.round, proposal.block.header.hash());
+        let round = proposal.round;
+        let hash = proposal.block.header.hash();
         // Only a round's first proposal counts, except for the decided block, which no peer
         // may be able to serve with a commit.
         let is_decided = self.rounds.decided.is_some_and(|(_, block)| block == hash);

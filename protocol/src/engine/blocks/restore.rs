@@ -136,7 +136,8 @@ impl Blocks {
     fn rejoin(&mut self, others: Vec<BlockVote>, cx: &mut StepContext<'_>) {
         assert!(!self.rounds.is_paused, "no job runs before the agreement is joined");
         let restored = core::mem::take(&mut self.rounds.restored);
-        let (is_new, validators) = (restored.is_empty(), cx.chain.validators());
+        let is_new = restored.is_empty();
+        let validators = cx.chain.validators();
         let schedule = cx.chain.state.proposer_schedule(cx.chain.next_height());
         self.rounds.agreement =
             Agreement::resume(schedule, Arc::clone(validators), cx.signing_index(), restored.round, restored.locks);

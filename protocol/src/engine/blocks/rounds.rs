@@ -132,7 +132,8 @@ impl Rounds {
     /// Returns usage and limits for a set of `members` validators.
     pub fn usage(&self, members: usize) -> impl Iterator<Item = Usage> {
         let rounds = self.rounds_max();
-        let (votes, needed) = (rounds.saturating_mul(2 * members), rounds.saturating_mul(BLOCK_TRANSACTIONS_MAX));
+        let votes = rounds.saturating_mul(2 * members);
+        let needed = rounds.saturating_mul(BLOCK_TRANSACTIONS_MAX);
         let usage = [
             Usage::new("block votes of the height", self.votes.len(), votes),
             Usage::new("proposals of the height", self.candidates.len(), rounds),

@@ -292,7 +292,8 @@ impl Blocks {
         self.compare_closing(closing, cx);
         let ids = closing.seals.iter().map(|seal| (seal.validator, seal.list));
         let missing: Vec<SealId> = ids.filter(|id| !self.sealing.seals.contains_key(id)).collect();
-        let (before, has_all) = (self.sealing.wanted.len(), missing.is_empty());
+        let before = self.sealing.wanted.len();
+        let has_all = missing.is_empty();
         self.sealing.wanted.extend(missing);
         if self.sealing.wanted.len() > before {
             self.request_seals_of(from.map_or(Destination::Any, Destination::Peer), cx);

@@ -77,7 +77,8 @@ impl Blocks {
     /// Checks that our precommit in a decided block's commit is in the vote history (D-17). Unknown
     /// precommits are expected in blocks older than the current suspension.
     pub fn recognize_commit(&self, block: &CommittedBlock, cx: &mut StepContext<'_>) {
-        let (commit, epoch) = (&block.commit, cx.chain.state.epoch);
+        let commit = &block.commit;
+        let epoch = cx.chain.state.epoch;
         let Some((own, voter)) = cx.own_index().zip(cx.signer.public()) else { return };
         let Some(entry) = commit.signatures.iter().find(|entry| entry.validator == own) else { return };
         let vote = BlockVote {

@@ -68,7 +68,9 @@ impl Payments {
             // Its sender may only be a block ahead (U-6).
             return cx.effect(Effect::Verdict(tag, Verdict::Ignore));
         }
-        let (count, mut admitted_any, mut invalid) = (bodies.len(), false, 0);
+        let count = bodies.len();
+        let mut admitted_any = false;
+        let mut invalid = 0;
         for transaction in bodies {
             let txid = transaction.txid();
             let result = self.admit(transaction, origin, cx);
@@ -172,7 +174,8 @@ impl Payments {
             return Err(Refusal::Known);
         }
         let Transfer { txid, fee, bytes, .. } = self.check(transaction, cx)?;
-        let (body, is_limited) = (&transaction.body, origin != Origin::Restored);
+        let body = &transaction.body;
+        let is_limited = origin != Origin::Restored;
         let is_final = |txid: &&Txid| self.pool.get(txid).is_some_and(|entry| entry.stage == Stage::Final);
         for input in body.outpoints() {
             let spenders = self.pool.spenders(input);

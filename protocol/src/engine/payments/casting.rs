@@ -65,7 +65,8 @@ impl VoteQueue {
         let members = u64::try_from(cx.chain.validators().weighted_len()).unwrap_or(u64::MAX);
         // The configured cap bounds the delay. A very large set overrides it, or its batches would be more than a
         // node can check.
-        let (cap_ms, large_set_ms) = (cx.tuning.vote_interval_ms, members / VALIDATORS_PER_VOTE_INTERVAL_MS);
+        let cap_ms = cx.tuning.vote_interval_ms;
+        let large_set_ms = members / VALIDATORS_PER_VOTE_INTERVAL_MS;
         let min_ms = members.saturating_mul(VOTE_INTERVAL_MS_PER_VALIDATOR).min(cap_ms.max(large_set_ms));
         // Small sets check few batches, so waiting longer would only delay finality.
         let max_ms = cap_ms.max(large_set_ms.saturating_mul(2)).min(min_ms.saturating_mul(2));

@@ -143,7 +143,8 @@ impl Payments {
         let ballots = txids.iter().map(|txid| (*txid, Ballot::new())).collect();
         let own: Vec<Opinion> = txids.iter().map(|txid| self.opinion(txid, cx)).collect();
         let query = Arc::new(Query { epoch: self.epoch, txids });
-        let (mut waiting, mut own_votes) = (BTreeMap::new(), 0);
+        let mut waiting = BTreeMap::new();
+        let mut own_votes = 0;
         for (validator, votes) in self.polls.targets(cx) {
             let Some(key) = self.validators.at(validator).map(|member| member.key) else { continue };
             if cx.signer.is_own(&key) {
@@ -216,7 +217,8 @@ impl Payments {
     }
 
     fn close_poll(&mut self, at: usize, cx: &mut StepContext<'_>) {
-        let (poll, thresholds) = (self.polls.running.remove(at), thresholds(cx));
+        let poll = self.polls.running.remove(at);
+        let thresholds = thresholds(cx);
         poll.waiting.into_keys().for_each(|request| cx.peers.forget(request));
         poll.ballots.into_iter().for_each(|(txid, ballot)| self.count_poll(txid, ballot, &thresholds, cx));
     }

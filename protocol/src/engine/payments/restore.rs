@@ -101,8 +101,12 @@ impl Payments {
 
     /// Returns the records that validator `own` needs for a restart (D-4).
     pub fn live_records(&self, own: Option<ValidatorIndex>, next_height: Height) -> Vec<Record> {
-        let (pool, epoch, mut records) = (&self.pool, self.epoch, Vec::new());
-        let (locks, payments, promises) = (pool.locks(), pool.commits(), pool.promises());
+        let pool = &self.pool;
+        let epoch = self.epoch;
+        let mut records = Vec::new();
+        let locks = pool.locks();
+        let payments = pool.commits();
+        let promises = pool.promises();
         let txids: Vec<Txid> = pool.forgone().into_iter().chain(self.batches.settled.iter().copied()).collect();
         records.extend((!locks.is_empty()).then_some(Record::Locked { epoch, locks }));
         records.extend((!txids.is_empty()).then_some(Record::Forgone { epoch, txids }));

@@ -82,7 +82,8 @@ impl Payments {
     /// Ends the locks, votes and polls of the old epoch, and validates the pool by the rules of the
     /// new one (E-7). Returns the batches of the new epoch that arrived early.
     fn change_epoch(&mut self, cx: &mut StepContext<'_>) -> Vec<Arc<VoteBatch>> {
-        let (state, ended) = (&cx.chain.state, self.epoch);
+        let state = &cx.chain.state;
+        let ended = self.epoch;
         (self.epoch, self.validators) = (state.epoch, Arc::clone(&state.validators));
         // Locks can end here, because the closing block has put every final payment on the chain (E-8). A
         // conflicting spend now fails against the ledger.

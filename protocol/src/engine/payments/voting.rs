@@ -193,7 +193,8 @@ impl Payments {
             cx.status(*txid, Status::Prepared);
             self.queue_commit(txid, cx);
         } else {
-            let (transaction, children) = (Arc::clone(&entry.transaction), entry.children.clone());
+            let transaction = Arc::clone(&entry.transaction);
+            let children = entry.children.clone();
             cx.status(*txid, Status::Final(Path::Votes));
             self.reject_conflicts(&transaction, cx);
             children.iter().for_each(|child| self.open_if_ready(child, cx.now));

@@ -159,7 +159,8 @@ impl StepContext<'_> {
         block: Option<BlockHash>,
         locks: Locks,
     ) -> Option<BlockVote> {
-        let (epoch, key) = (self.chain.state.epoch, self.signing_key()?);
+        let epoch = self.chain.state.epoch;
+        let key = self.signing_key()?;
         let vote = BlockVote::sign(epoch, height, round, phase, block, key, &self.chain.genesis);
         self.record(Record::BlockVote(vote, locks));
         self.effect(Effect::PublishVote(Vote::Block(vote)));
@@ -182,7 +183,8 @@ impl StepContext<'_> {
 
     /// Seals the epoch (E-4).
     pub fn seal(&mut self, txids: Vec<Txid>) -> Option<Arc<Seal>> {
-        let (epoch, key) = (self.chain.state.epoch, self.signing_key()?);
+        let epoch = self.chain.state.epoch;
+        let key = self.signing_key()?;
         let seal = Arc::new(Seal::sign(epoch, txids, key, &self.chain.genesis));
         self.signer.note_seal();
         self.record(Record::Sealed(Arc::clone(&seal)));

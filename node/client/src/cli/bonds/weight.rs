@@ -33,7 +33,8 @@ impl Terms {
 
     /// Returns the warnings before `amount` is bonded for `key`.
     pub(super) fn warnings(&self, list: &[Listed], key: PublicKey, amount: Amount) -> Vec<String> {
-        let (own, others) = (bond_after(list, key, amount), others(list, key));
+        let own = bond_after(list, key, amount);
+        let others = others(list, key);
         let largest = others.iter().map(|(key, weight)| (*weight, *key)).max().filter(|(weight, _)| *weight > own);
         let total = own + others.values().sum::<u128>();
         let mut warnings = Vec::new();

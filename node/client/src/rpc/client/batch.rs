@@ -104,7 +104,8 @@ impl Client {
             }
             parts.last_mut().into_iter().for_each(|part| part.push((method, std::mem::take(&mut text))));
         }
-        let (mut views, mut answers) = (Vec::new(), Vec::new());
+        let mut views = Vec::new();
+        let mut answers = Vec::new();
         for group in parts.chunks(REQUESTS_MAX) {
             let ask = |at: usize| async move {
                 match group.get(at) {
@@ -127,7 +128,8 @@ impl Client {
     /// Makes calls whose ids count from 1. Repeats them from the first that is over the node's rate.
     async fn ask_part(&self, calls: &[(&'static str, String)]) -> Result<(Vec<View>, Vec<Answer>), RpcFailure> {
         let watch = Stopwatch::start(self.host());
-        let (mut views, mut answers) = (Vec::new(), Vec::new());
+        let mut views = Vec::new();
+        let mut answers = Vec::new();
         let info = request(0, INFO, &json!([]));
         loop {
             let left = calls.get(answers.len()..).unwrap_or_default();

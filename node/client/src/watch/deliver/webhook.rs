@@ -30,7 +30,8 @@ pub(super) struct Webhook {
 impl Webhook {
     /// Creates a webhook that has `time_limit` to answer, and a quarter of that to connect.
     pub fn new(url: WebhookUrl, secret: Option<Secret>, proxy: ProxyChoice, time_limit: Duration) -> Self {
-        let (uri, usable) = (url.uri.to_string(), proxy.as_ref().ok().and_then(Option::as_ref));
+        let uri = url.uri.to_string();
+        let usable = proxy.as_ref().ok().and_then(Option::as_ref);
         let sender = Sender::new(&uri, usable, |proxy| {
             // The proxy may speak TLS although the shop does not.
             let tls = tls_for(if proxy.is_some() { "https" } else { &uri });
@@ -59,7 +60,8 @@ impl Webhook {
         ];
         headers.extend(self.secret.iter().map(|secret| ("webhook-signature", signature(secret, id, now, &body))));
         let authorization = self.url.authorization.clone();
-        let (sender, uri) = (Arc::clone(&self.sender), self.url.uri.clone());
+        let sender = Arc::clone(&self.sender);
+        let uri = self.url.uri.clone();
         let sent = tokio::task::spawn_blocking(move || {
             // The body is read only once the connection stands, with its tunnel and its TLS.
             let mut unsent = body.as_bytes();
@@ -99,7 +101,8 @@ impl Webhook {
 
     /// Blames the payment only if the shop may have seen it.
     fn classify_failure(&self, error: &ureq::Error, was_sent: bool) -> Declined {
-        let (shown, cause) = (&self.url.shown, printable(&cause(error)));
+        let shown = &self.url.shown;
+        let cause = printable(&cause(error));
         // In TLS 1.3, the demand for a client certificate arrives after the request has left.
         let needs_certificate =
             matches!(tls_error(error), Some(rustls::Error::AlertReceived(AlertDescription::CertificateRequired)));

@@ -31,7 +31,8 @@ pub struct Terms {
 /// # Errors
 /// [`Problems`] lists every unusable file.
 pub fn read(paths: &[PathBuf], now_ms: u64) -> Result<Vec<(PathBuf, Founder)>, Problems> {
-    let (mut founders, mut problems) = (Vec::new(), Vec::new());
+    let mut founders = Vec::new();
+    let mut problems = Vec::new();
     for path in paths {
         match read_one(path, now_ms) {
             Ok(founder) => founders.push((path.clone(), founder)),

@@ -56,7 +56,8 @@ pub struct Founder {
 impl Declaration {
     /// Signs a declaration with the validator key.
     pub fn sign(key: &SecretKey, network: &str, payout: &str, node: &Multiaddr, time_ms: u64) -> Self {
-        let (validator, node) = (key.public(), node.to_string());
+        let validator = key.public();
+        let node = node.to_string();
         let signature = key.sign(&digest(&Signed { network, validator, payout, node: &node, time_ms }));
         Self { network: network.to_owned(), validator, payout: payout.to_owned(), node, time_ms, signature }
     }

@@ -291,7 +291,8 @@ impl BuildArgs {
         });
         let rows = bonds.zip(bootstrap).map(|((key, payout), node)| vec![short(&key), payout, node.to_string()]);
         let rows: Vec<Vec<String>> = rows.collect();
-        let (hash, supply) = (genesis.hash(), genesis.supply().unwrap_or_default());
+        let hash = genesis.hash();
+        let supply = genesis.supply().unwrap_or_default();
         let mut warnings = warnings(rows.len(), &genesis.params);
         warnings.extend(self.faucet_warning(supply));
         warnings.extend(bootstrap.iter().find_map(|node| loopback_warning(genesis.network, node)));

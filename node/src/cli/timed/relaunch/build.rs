@@ -157,7 +157,8 @@ impl BuildArgs {
     fn report(&self, genesis: &Genesis, outcome: &Outcome, dust: &Dust, output: Output) -> Result<(), Failure> {
         let Outcome { carried, coverage, fees, balances, .. } = outcome;
         let address = |owner: &Owner| address_text(owner, genesis.network);
-        let (hash, supply) = (genesis.hash(), genesis.supply().unwrap_or_default());
+        let hash = genesis.hash();
+        let supply = genesis.supply().unwrap_or_default();
         let path = genesis_file(&self.output);
         let warnings = warnings(genesis, outcome);
         let value = json!({

@@ -74,7 +74,8 @@ impl ExportArgs {
         draft.publish(&path).map_err(unwritable(&path))?;
 
         if let Some(archive) = archive {
-            let (name, archive) = (&genesis.name, archive.display());
+            let name = &genesis.name;
+            let archive = archive.display();
             output.note(&format!("this is an export of {name}; the chain from before the last switch is in {archive}"));
         }
         if let Some(doubt) = doubt {

@@ -170,7 +170,8 @@ fn begin_archive(archive: &Path, node: &NodeConfig, old: GenesisFile, last: Opti
 /// Moves the files of the old network. A file that is in both places is one of the new network.
 fn move_chain(from: &Path, to: &Path, old: GenesisHash) -> Result<(), Failure> {
     for name in CHAIN_FILES.into_iter().filter(|name| from.join(name).exists() && !to.join(name).exists()) {
-        let (path, moved) = (from.join(name), to.join(name));
+        let path = from.join(name);
+        let moved = to.join(name);
         if name == SEGMENT_FOLDER && (path.is_symlink() || !is_same_disk(from, &path)) {
             // Both chains keep their blocks on that disk.
             let folder = path.join(format!("{ARCHIVE}-{old}"));

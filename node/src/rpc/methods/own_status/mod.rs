@@ -158,7 +158,8 @@ impl Facts<'_> {
 
     /// Describes a key whose bond has no weight yet.
     fn joining(&self, key: &PublicKey, status: &ValidatorStatus, all: &ValidatorStatuses<'_>) -> String {
-        let (bond, is_seated) = (time(all.bond(key)), status.vote == Some(Vote::Seat));
+        let bond = time(all.bond(key));
+        let is_seated = status.vote == Some(Vote::Seat);
         let Some(epoch) = status.epoch else {
             return format!(
                 "This node does not vote yet: its bond of {bond} TIME waits for a seat. Each epoch, {} of the {} \
@@ -188,7 +189,8 @@ impl Facts<'_> {
     fn voting(&self, key: &PublicKey, status: &ValidatorStatus, all: &ValidatorStatuses<'_>) -> String {
         let weight = self.state.validators.weight_of(key);
         let share = u128::from(weight.0) * 1_000 / u128::from(real_total(&self.state.validators).0.max(1));
-        let (weight, bond) = (time(weight), time(all.bond(key)));
+        let weight = time(weight);
+        let bond = time(all.bond(key));
         let stage = match status.vote {
             Some(Vote::Fading) => format!(
                 "Its weight is fading, as after an epoch without its signature: {weight} of its bond of {bond} TIME \
@@ -212,14 +214,16 @@ impl Facts<'_> {
             return "This node votes without a bond until another key has weight; keep it running, or the chain halts."
                 .to_owned();
         };
-        let (last, rest) = (epoch.saturating_sub(1), self.minutes_to(epoch));
+        let last = epoch.saturating_sub(1);
+        let rest = self.minutes_to(epoch);
         format!("This node votes to the end of epoch {last}, for about {rest}; keep it running until then.")
     }
 
     /// Returns the remedy and the reason if signing is not enabled.
     fn not_signing(&self) -> Option<String> {
         let reason = self.outlook.reason()?;
-        let (state, remedy) = (crate::status::signing::word(&self.outlook.signing), self.outlook.advice());
+        let state = crate::status::signing::word(&self.outlook.signing);
+        let remedy = self.outlook.advice();
         Some(format!("This node does not vote at the moment: signing is {state}. The reason: {reason}. {remedy}"))
     }
 
@@ -231,7 +235,8 @@ impl Facts<'_> {
         if due == Amount(0) {
             return String::new();
         }
-        let (due, end) = (crate::wallet::format_time(due), self.minutes_to(self.state.epoch.0 + 1));
+        let due = crate::wallet::format_time(due);
+        let end = self.minutes_to(self.state.epoch.0 + 1);
         let is_shared = set.members().iter().any(|other| other.key != *key && Some(other.payout) == payout);
         let others = if is_shared { " That includes other validators with the same payout address." } else { "" };
         format!(" It has earned {due} TIME, which are paid when the epoch ends, in about {end}.{others}")
@@ -271,7 +276,8 @@ fn without_bond(key: &PublicKey, all: &ValidatorStatuses<'_>) -> String {
     if all.bond(key).0 == 0 {
         return format!("This node does not vote: no money is bonded for its key. {}", bond_advice());
     }
-    let (bond, lasting) = (time(all.bond(key)), all.lasting_bond(key));
+    let bond = time(all.bond(key));
+    let lasting = all.lasting_bond(key);
     let minimum = time(Weight(BOND_UNITS_MIN));
     match all.last_bond().filter(|last| *last >= lasting) {
         Some(last) => format!(

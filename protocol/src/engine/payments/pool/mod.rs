@@ -177,7 +177,8 @@ impl Pool {
         if self.get(txid).and_then(links).is_some_and(BTreeSet::is_empty) {
             return Vec::from([*txid]); // the usual case needs no tree
         }
-        let (mut members, mut todo) = (BTreeMap::new(), Vec::from([*txid]));
+        let mut members = BTreeMap::new();
+        let mut todo = Vec::from([*txid]);
         while let Some(next) = todo.pop() {
             if let Some(entry) = self.get(&next)
                 && let Some(linked) = links(entry)

@@ -83,7 +83,8 @@ impl Pool {
         let size = self.size();
         let limit = Size::limit(tuning).merge(self.allowances.restored, usize::max);
         let early_votes = self.early_votes.queue.txids.len();
-        let (watched, losers) = (self.watched.txids.len(), self.losers.txids.len());
+        let watched = self.watched.txids.len();
+        let losers = self.losers.txids.len();
         let Allowances { forgone, claims, promises, .. } = *self.allowances;
         let votes = early_votes + self.early_votes.needed.len() + self.listed + forgone;
         let payments = size.all + self.orphans() + self.due.len() + watched + losers + votes;
