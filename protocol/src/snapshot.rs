@@ -9,7 +9,7 @@ use crate::hash::{Domain, GenesisHash, Hash, hash_of};
 use crate::keys::{SignatureCheck, Signed};
 use crate::ledger::{CarriedState, ChainState, UtxoSetHash};
 use crate::rules::RuleSet;
-use crate::transaction::{Lock, OutPoint, Utxo};
+use crate::transaction::{OutPoint, Utxo};
 use crate::trust::{SignedHeader, TrustError, TrustedSet};
 use crate::validator::ValidatorSet;
 use alloc::boxed::Box;
@@ -93,7 +93,7 @@ impl PartialUtxoSet {
         for (outpoint, utxo) in outputs {
             self.count = self.count.saturating_add(1);
             self.units = self.units.saturating_add(u128::from(utxo.output.amount.units()));
-            if !matches!(utxo.output.lock, Lock::Address(_)) {
+            if utxo.output.lock.validator().is_some() {
                 self.bonds.insert(*outpoint, *utxo);
             }
         }

@@ -73,6 +73,14 @@ impl Lock {
         }
     }
 
+    /// Returns the validator whose collateral this is, bonded or unbonding.
+    pub(crate) const fn validator(&self) -> Option<&PublicKey> {
+        match self {
+            Self::Address(_) => None,
+            Self::Bond { validator, .. } | Self::Unbonding { validator, .. } => Some(validator),
+        }
+    }
+
     /// Returns the name of its kind: `address`, `bond` or `unbonding`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {

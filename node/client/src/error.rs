@@ -88,10 +88,10 @@ pub enum Error {
     #[error("the trusted validators are older than the unbonding time, so no proof can be checked")]
     TrustExpired,
     /// The wallet has paid this order before. Nothing was sent.
-    #[error("this was already paid by {0}; nothing was sent")]
+    #[error("{}; nothing was sent", self.without_assurance())]
     AlreadyPaid(Txid),
     /// Other payments hold the money that this one needs. Nothing was sent.
-    #[error("the wallet's money is tied up in payments that are not final yet; nothing was sent, try again later")]
+    #[error("{}; nothing was sent, try again later", self.without_assurance())]
     Busy,
     /// A signed payment has left this machine, and its outcome is unknown.
     #[error("{reason}; {txid} may still become final")]
@@ -132,10 +132,10 @@ pub enum Error {
         time_ms: u64,
     },
     /// The order's id belongs to a payment with other contents. Nothing was sent.
-    #[error("the id {0:?} belongs to a payment with another payee, amount or memo; nothing was sent")]
+    #[error("{}; nothing was sent", self.without_assurance())]
     IdInUse(String),
     /// The order depends on the outcome of another payment. Nothing was sent.
-    #[error("the payment {txid} is unfinished, and {why}; nothing was sent")]
+    #[error("{}; nothing was sent", self.without_assurance())]
     Unfinished {
         /// The other payment.
         txid: Txid,
@@ -143,7 +143,7 @@ pub enum Error {
         why: String,
     },
     /// The wallet has paid a part of this request or refund before. Nothing was sent.
-    #[error("{} TIME of this were already paid, as by {txid}; nothing was sent", format_time(*paid))]
+    #[error("{}; nothing was sent", self.without_assurance())]
     PartlyPaid {
         /// One of the wallet's payments.
         txid: Txid,
@@ -153,7 +153,7 @@ pub enum Error {
         rest: Amount,
     },
     /// These keys have made an equal payment that the state directory lacks. Nothing was sent.
-    #[error("a copy of this wallet has made an equal payment, {0}; nothing was sent")]
+    #[error("{}; nothing was sent", self.without_assurance())]
     PaidByCopy(Txid),
 }
 
@@ -195,9 +195,19 @@ impl Error {
         Self::Limit(format!("internal error: {state}; please report this"))
     }
 
-    /// Returns the message without its assurance that nothing was sent.
+    /// Returns the message without the assurance that nothing was sent, which is false if an earlier try has left.
     pub(crate) fn without_assurance(&self) -> String {
-        self.to_string().replace("; nothing was sent", "")
+        match self {
+            Self::AlreadyPaid(txid) => format!("this was already paid by {txid}"),
+            Self::Busy => "the wallet's money is tied up in payments that are not final yet".to_owned(),
+            Self::IdInUse(id) => format!("the id {id:?} belongs to a payment with another payee, amount or memo"),
+            Self::Unfinished { txid, why } => format!("the payment {txid} is unfinished, and {why}"),
+            Self::PartlyPaid { txid, paid, .. } => {
+                format!("{} TIME of this were already paid, as by {txid}", format_time(*paid))
+            }
+            Self::PaidByCopy(txid) => format!("a copy of this wallet has made an equal payment, {txid}"),
+            _ => self.to_string(),
+        }
     }
 
     /// Returns the error for a file of the wallet that cannot be understood.

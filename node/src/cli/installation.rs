@@ -59,9 +59,9 @@ impl Installation {
 
     /// Returns the command that runs `time-cli` as the user of this process, in whose home it looks for a wallet.
     pub(super) fn time_cli(self) -> String {
-        match service_home().and_then(|home| home.process.name).filter(|_| self == Self::Service) {
-            Some(user) => format!("sudo -u {} {}", quoted(&user), program("time-cli")),
-            None => program("time-cli"),
+        match service_home().and_then(|home| home.process.name) {
+            Some(user) if self == Self::Service => format!("sudo -u {} {}", quoted(&user), program("time-cli")),
+            _ => program("time-cli"),
         }
     }
 

@@ -404,7 +404,9 @@ impl<'a> Checker<'a> {
 
     fn metrics(&mut self) -> Option<SocketAddr> {
         let section = &self.effective.settings.metrics;
-        self.socket("metrics.listen", &section.listen).filter(|_| section.enabled)
+        // A wrong address is reported even if the server is off.
+        let listen = self.socket("metrics.listen", &section.listen);
+        if section.enabled { listen } else { None }
     }
 
     fn watch(&mut self, texts: &[String]) -> Vec<WatchedValidator> {

@@ -172,7 +172,9 @@ impl ValidatorDiscovery {
             self.dates.note(validator, time_ms, self.clock.now(), self.clock.date_offset_ms());
         }
         let entry = self.view.masternodes.get(&validator).map(|entry| entry.clone());
-        if let Some(entry) = entry.filter(|_| verdict == Verdict::Accept) {
+        if verdict == Verdict::Accept
+            && let Some(entry) = entry
+        {
             self.view.swarm.greetings.store(validator, encode(announcement), Instant::now());
             self.on_running(&entry);
         }
@@ -223,7 +225,7 @@ impl ValidatorDiscovery {
         self.view.swarm.reception.set_tip(self.view.state.load().height.0, self.lacks_blocks(now));
         self.follow_addresses(now);
         // Signed anew each time, since new peers check their clocks against it.
-        let greeting = self.key.as_ref().filter(|_| is_member).map(|key| encode(&self.sign(key)));
+        let greeting = if is_member { self.key.as_ref().map(|key| encode(&self.sign(key))) } else { None };
         self.view.swarm.greetings.set_own(greeting);
         self.announce(now);
         self.dial_missing(now);

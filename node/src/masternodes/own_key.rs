@@ -35,7 +35,7 @@ impl OwnKey {
         {
             let is_first = warning(view).is_none();
             view.key_elsewhere.store(Some(Arc::new((entry, Instant::now()))));
-            if let Some(warning) = warning(view).filter(|_| is_first) {
+            if is_first && let Some(warning) = warning(view) {
                 tracing::error!("{warning}");
             }
         }

@@ -146,7 +146,7 @@ impl NodeBuilder {
             optional_listen,
             peers: peer_policy(effective),
             retention: retention(effective),
-            profile: profile(effective).filter(|_| options.validator_key.is_some()),
+            profile: if options.validator_key.is_some() { profile(effective) } else { None },
             public_peers: network.bootstrap,
             faucet,
             wallet,

@@ -176,7 +176,7 @@ fn show_obstacle(view: &View, path: &Path, obstacle: Option<String>) {
 /// apart, which is too long to notice a hang.
 fn write_beside(written: &Path) -> io::Result<()> {
     let written = written.canonicalize()?;
-    let directory = written.parent().filter(|_| written.is_file()).unwrap_or(&written);
+    let directory = if written.is_file() { written.parent().unwrap_or(&written) } else { &written };
     let mut file = tempfile::tempfile_in(directory)?;
     file.write_all(&[0])?;
     file.sync_data()

@@ -57,7 +57,8 @@ pub(crate) fn check_files(
 /// Fails if this machine lacks a listening address. A caller that waits for it repeats the start, which must
 /// therefore fail before it opens the databases and votes.
 fn check_addresses(builder: &NodeBuilder, has_own_swarm: bool) -> Result<(), StartError> {
-    let peers = builder.options.listen.iter().filter(|_| has_own_swarm).filter_map(|address| {
+    let listen = if has_own_swarm { builder.options.listen.as_slice() } else { &[] };
+    let peers = listen.iter().filter_map(|address| {
         let ip: IpAddr = match address.iter().next()? {
             Protocol::Ip4(ip) => ip.into(),
             Protocol::Ip6(ip) => ip.into(),

@@ -76,7 +76,7 @@ impl Running {
         let dropped = spawn_blocking(move || drop(view));
         let close = async {
             let is_clean = dropped.await.is_ok() && has_ended;
-            if let Some(dir) = dir.filter(|_| is_clean) {
+            if is_clean && let Some(dir) = dir {
                 released(&dir).await;
             }
             is_clean

@@ -23,7 +23,7 @@ impl Wiring {
         let options = &builder.options;
         let active = watch::Sender::new(true);
         let PeerPolicy { ref reserved, is_reserved_only, peers_max } = builder.peers;
-        let others = options.bootstrap.iter().filter(|_| !is_reserved_only);
+        let others = if is_reserved_only { &[] } else { options.bootstrap.as_slice() };
         let config = NetworkConfig {
             listen: options.listen.clone(),
             bootstrap: reserved.iter().chain(others).cloned().collect(),

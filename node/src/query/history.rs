@@ -164,7 +164,8 @@ pub fn history_of(
     let gaps = pinned.chain.gaps();
     let gap = gaps.ranges().filter(|gap| before.is_none_or(|(height, _)| *gap.start() < height)).last();
     page.retain(|(height, ..)| gap.as_ref().is_none_or(|gap| height > gap.end()));
-    let next = page.last().filter(|_| page.len() == extent.blocks).map(|(height, position, _)| (*height, *position));
+    let is_full = page.len() == extent.blocks;
+    let next = if is_full { page.last().map(|(height, position, _)| (*height, *position)) } else { None };
     let mut blocks = Vec::new();
     for (height, position, txid) in &page {
         if let Some(summary) = pinned.chain.summary(*height, *position)? {
@@ -178,7 +179,7 @@ pub fn history_of(
             blocks.push(Entry::committed(reader, owners, &stored, &mut outputs)?);
         }
     }
-    let earlier = gap.filter(|_| next.is_none()).map(|gap| (*gap.start(), 0));
+    let earlier = if next.is_none() { gap.map(|gap| (*gap.start(), 0)) } else { None };
     Ok(History { pool, blocks, next, earlier })
 }
 

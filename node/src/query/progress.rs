@@ -113,7 +113,9 @@ impl Facts<'_> {
             causes.push(Cause { txid: Some(*parent), ..cause("parent", text, hint) });
         }
         // Some validators may have voted before their room became short.
-        if let Some(shortfall) = self.shortfall.filter(|_| *self.status != Status::Prepared) {
+        if *self.status != Status::Prepared
+            && let Some(shortfall) = self.shortfall
+        {
             causes.push(cause("fee", shortfall.to_string(), unless_stalled(self.is_stalled, WAITING_HINT)));
         }
         if self.is_sealing {

@@ -81,7 +81,10 @@ impl Export {
     ) -> Result<Result<Self, Defect>, StoreError> {
         let mut content = Content { file, ahead: Vec::new(), hasher: blake3::Hasher::new_derive_key(CONTEXT) };
         let has_magic = content.take(MAGIC.len()).map_err(failed("read", path))?.is_some_and(|magic| magic == MAGIC);
-        let Some(Piece::Head(head)) = content.piece().map_err(failed("read", path))?.filter(|_| has_magic) else {
+        if !has_magic {
+            return Ok(Err(Defect::Damaged));
+        }
+        let Some(Piece::Head(head)) = content.piece().map_err(failed("read", path))? else {
             return Ok(Err(Defect::Damaged));
         };
         let (genesis, state, validator) = *head;
@@ -103,7 +106,7 @@ impl Export {
                 Some(Piece::Outputs(outputs)) => {
                     // Enough copies of one output would cancel out in the hash (H-4).
                     let is_in_order = outputs.iter().all(|(outpoint, _)| last.replace(*outpoint) < Some(*outpoint));
-                    hash = hash.filter(|_| is_in_order).map(|hash| hash.after(&outputs, &[]));
+                    hash = if is_in_order { hash.map(|hash| hash.after(&outputs, &[])) } else { None };
                     outputs.into_iter().try_for_each(&mut keep)?;
                 }
                 Some(Piece::Body(body)) => _ = export.bodies.insert(body.txid(), body),

@@ -105,7 +105,10 @@ impl Settlement {
                 .inputs
                 .iter()
                 .all(|input| self.outputs.get(&input.outpoint).is_some_and(|it| it.amount == input.amount));
-        let Some(fee) = body.fee().filter(|_| are_there) else { return };
+        if !are_there {
+            return;
+        }
+        let Some(fee) = body.fee() else { return };
         inputs.iter().for_each(|input| _ = self.outputs.remove(input));
         self.spent.extend(inputs);
         self.outputs.extend((0..).zip(&body.outputs).map(|(index, output)| (OutPoint { txid, index }, *output)));

@@ -205,7 +205,7 @@ impl Args {
     /// It has the wrong type, or lies outside `1..=max`.
     pub(super) fn count(&self, name: &str, default: u64, max: u64) -> Result<usize, RpcError> {
         let count = self.optional(name)?.unwrap_or(default);
-        let within = usize::try_from(count).ok().filter(|_| (1..=max).contains(&count));
+        let within = if (1..=max).contains(&count) { usize::try_from(count).ok() } else { None };
         within.ok_or_else(|| RpcError::out_of_range(name, &format!("1 to {max}")))
     }
 }

@@ -30,6 +30,5 @@ pub mod table;
 
 pub use crate::query::{RpcError, code, fallback_name, path_name, reject_kind};
 pub use calls::Calls;
-pub(crate) use methods::own_status::bond_advice;
 pub use server::{COOKIE_USER, Pages, PublicOptions, RpcOptions, RpcServer, serve, serve_public};
 pub(crate) use server::{Credentials, Passwords, serve_with};

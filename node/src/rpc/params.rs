@@ -107,7 +107,10 @@ impl FromParam for Addresses {
     const EXPECTED: &'static str = "a text, or a list of one or more texts";
     fn from_param(value: &Value) -> Option<Self> {
         let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        items.iter().map(String::from_param).collect::<Option<_>>().filter(|_| !items.is_empty()).map(Self)
+        if items.is_empty() {
+            return None;
+        }
+        items.iter().map(String::from_param).collect::<Option<_>>().map(Self)
     }
 }
 

@@ -4,6 +4,7 @@
 //! repeats as text, for clients whose JSON parser rounds integers above 2^53.
 
 use super::events::Topic;
+use super::methods::define::Details;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{Schema, SchemaGenerator};
@@ -16,24 +17,6 @@ const COMPONENTS: &str = "#/components/schemas/";
 /// Name of the component for amounts and weights.
 const UNITS: &str = "Units";
 
-/// The methods about money. Their objects and errors say whether the node is current.
-pub(super) const ABOUT_MONEY: [&str; 15] = [
-    "explaintransaction",
-    "getactivity",
-    "getaddresshistory",
-    "getbalance",
-    "getbalances",
-    "getblockchaininfo",
-    "getrawtransaction",
-    "getreceipt",
-    "gettransaction",
-    "gettransactionfinality",
-    "gettxout",
-    "listunspent",
-    "selectcoins",
-    "sumbalances",
-    "waittransactionfinality",
-];
 /// Field that says whether the node is current. The server adds it, since the released types of `timecoin-api` cannot gain it.
 pub(super) const CURRENT: &str = "current";
 
@@ -61,7 +44,7 @@ pub(super) struct Schemas {
 
 impl Schemas {
     /// Derives the schemas of the methods' results and of the notifications.
-    pub(super) fn new(results: impl Iterator<Item = (&'static str, Describe)>) -> Self {
+    pub(super) fn new(methods: &[(&'static str, &Details)]) -> Self {
         let settings = SchemaSettings::draft2020_12().for_serialize();
         let mut generator = settings.with(|settings| settings.definitions_path = COMPONENTS.into()).into_generator();
         let notifications: [(_, Describe); 3] = [
@@ -69,6 +52,7 @@ impl Schemas {
             (Topic::Finality.names().0, SchemaGenerator::subschema_for::<api::FinalityWithReceipt>),
             (Topic::Address.names().0, SchemaGenerator::subschema_for::<api::AddressNews>),
         ];
+        let results = methods.iter().map(|(name, details)| (*name, details.schema));
         let mut named: BTreeMap<_, Value> =
             results.chain(notifications).map(|(name, describe)| (name, describe(&mut generator).into())).collect();
         for describe in INCLUDED {
@@ -82,7 +66,7 @@ impl Schemas {
             RecursiveTransform(complete_fields).transform(schema);
         }
         let mut schemas = Self { named, components };
-        for method in ABOUT_MONEY {
+        for &(method, _) in methods.iter().filter(|(_, details)| details.about_money) {
             if let Some(mut result) = schemas.named.remove(method) {
                 schemas.declare_current(&mut result);
                 schemas.named.insert(method, result);

@@ -53,6 +53,7 @@ methods![
         example: r#"["getblock"]"#,
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(help),
     },
     Method {
@@ -65,6 +66,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Memory(open_rpc),
     },
     Method {
@@ -76,6 +78,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(uptime),
     },
     Method {
@@ -87,13 +90,14 @@ methods![
         example: "[]",
         access: Access::Unsafe,
         public: None,
+        about_money: false,
         handler: Memory(stop),
     },
 ];
 
 /// The schemas of all results and notifications.
 pub(super) static SCHEMAS: LazyLock<Schemas> =
-    LazyLock::new(|| Schemas::new(entries().map(|(method, details)| (method.name, details.schema))));
+    LazyLock::new(|| Schemas::new(&Vec::from_iter(entries().map(|(method, details)| (method.name, details)))));
 
 /// Returns all methods.
 pub fn methods() -> impl Iterator<Item = &'static Method> {

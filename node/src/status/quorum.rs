@@ -192,7 +192,10 @@ impl Names {
 /// Returns when the network starts and who is there already, if its start time lies ahead.
 pub(crate) fn launch(view: &View, heard: &Heard) -> Option<String> {
     let state = view.state.load();
-    let wait_ms = state.time_ms.checked_sub(date().millis()).filter(|_| state.height.0 == 0)?;
+    if state.height.0 > 0 {
+        return None;
+    }
+    let wait_ms = state.time_ms.checked_sub(date().millis())?;
     let keys = state.validators.members().iter().map(|member| member.key);
     let present: Vec<PublicKey> = keys.filter(|key| !heard.missing.contains(key)).collect();
     let names = Names::of(view);

@@ -67,7 +67,8 @@ impl Pool {
     }
 
     pub(crate) fn get(&self, txid: &Txid) -> Option<&PoolEntry> {
-        self.entries.get(txid).filter(|_| !self.last_block.contains(txid))
+        let entry = self.entries.get(txid)?;
+        if self.last_block.contains(txid) { None } else { Some(entry) }
     }
 
     /// Returns all payments, in no order.

@@ -126,8 +126,9 @@ impl Agreement {
             Event::Vote { round, phase, block, voter } => self.take_vote(round, phase, block, voter, &mut actions),
             Event::PrevoteProof { round, block, voters } => self.take_proof(round, block, voters, &mut actions),
             Event::Timeout { round, step } => {
-                let fired = rules::timeout(self, round, step).filter(|_| self.is_running());
-                if let Some(fired) = fired {
+                if self.is_running()
+                    && let Some(fired) = rules::timeout(self, round, step)
+                {
                     self.apply(fired, &mut actions);
                 }
             }
@@ -256,7 +257,7 @@ impl Agreement {
         let has_voted =
             |phase: &BlockPhase| self.own.zip(self.log()).is_some_and(|(own, log)| log.has_voted(*phase, own));
         let said = [BlockPhase::Precommit, BlockPhase::Prevote].into_iter().find(has_voted);
-        let said = said.filter(|_| !is_broken(Mutation::VotesForgottenOnRestart));
+        let said = if is_broken(Mutation::VotesForgottenOnRestart) { None } else { said };
         self.step = said.map_or(Step::Propose, Step::after);
         if self.step != Step::Propose {
             return;

@@ -85,7 +85,7 @@ impl Chain {
 
     /// Returns the validators of this epoch or the next one.
     pub fn set_of(&self, epoch: Epoch) -> Option<Arc<ValidatorSet>> {
-        self.state.set_of(epoch).filter(|_| epoch >= self.state.epoch)
+        if epoch < self.state.epoch { None } else { self.state.set_of(epoch) }
     }
 
     /// Returns whether a recent block has a transaction.

@@ -175,7 +175,9 @@ impl Gap {
 impl Closing {
     fn ask(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         self.ask_at = Some(cx.now.plus_ms(ASK_INTERVAL_MS));
-        if let Some((own, index)) = cx.signer.public().zip(cx.own_index()).filter(|_| !cx.signer.is_suspended()) {
+        if !cx.signer.is_suspended()
+            && let Some((own, index)) = cx.signer.public().zip(cx.own_index())
+        {
             self.note_votes(own, &payments.newest_of(index), Destination::Any, payments, cx);
         }
         // A validator whose payments are still missing is asked again, since its answer renews the requests for them.

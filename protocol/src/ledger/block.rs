@@ -205,7 +205,8 @@ fn settle<U: UtxoSet>(
     wanted: Option<RuleSet>,
 ) -> Settled {
     // Only a closing block changes the rules, and by one step (U-3).
-    let rules = wanted.filter(|_| closing.closes() && wanted == state.rules.next()).unwrap_or(state.rules);
+    let may_change = closing.closes() && wanted == state.rules.next();
+    let rules = if may_change { wanted.unwrap_or(state.rules) } else { state.rules };
     let mut reward = coinbase(state, params, parent_commit, execution.effect.fees, closing.closes());
     reward.coinbase.memo = rules.coinbase_memo(state.height.next());
     let effect = execution.finish(reward.coinbase.txid(), &reward.coinbase.outputs);

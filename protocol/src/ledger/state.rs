@@ -304,7 +304,7 @@ impl ChainState {
         let count = |entries: &[_]| u64::try_from(entries.len()).unwrap_or(u64::MAX);
         next.utxo_count = self.utxo_count.saturating_add(count(&effect.created)).saturating_sub(count(&effect.spent));
         next.signers = self.signers_after(params, parent_commit);
-        let is_bond = |(_, utxo): &&(OutPoint, Utxo)| !matches!(utxo.output.lock, Lock::Address(_));
+        let is_bond = |(_, utxo): &&(OutPoint, Utxo)| utxo.output.lock.validator().is_some();
         if effect.created.iter().chain(&effect.spent).any(|entry| is_bond(&entry)) {
             let bonds = Arc::make_mut(&mut next.bonds);
             effect.spent.iter().for_each(|(outpoint, _)| _ = bonds.remove(outpoint));

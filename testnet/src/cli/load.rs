@@ -145,7 +145,7 @@ impl LoadArgs {
         let mut violated = false;
         // Whether the lowest rate that failed says nothing about the nodes.
         let mut is_lower_bound = false;
-        while let Some(rate) = search.next_rate().filter(|_| !violated) {
+        while !violated && let Some(rate) = search.next_rate() {
             let mut measured = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
             // One stall of the generator must not cap the search.
             if !measured.unreliable.is_empty() && measured.report.broken == 0 {

@@ -122,7 +122,8 @@ impl Planner<'_> {
         let kind: f64 = self.rng.random();
         if kind < self.shape.double_spends {
             self.double_spend(due_us, node);
-        } else if let Some(tip) = self.tip(node, due_us).filter(|_| kind < self.shape.double_spends + self.shape.chains)
+        } else if kind < self.shape.double_spends + self.shape.chains
+            && let Some(tip) = self.tip(node, due_us)
         {
             self.chained(due_us, node, tip);
         } else {

@@ -77,7 +77,7 @@ pub(crate) struct Work {
 impl Work {
     pub(super) fn between(before: &Scrape, after: &Scrape, payments: u64) -> Self {
         let mean = after.since(before);
-        let each = |name: &str| mean.get(name).filter(|_| payments > 0).map(|total| total / payments as f64);
+        let each = |name: &str| if payments == 0 { None } else { Some(mean.get(name)? / payments as f64) };
         let duplicates = |topic: &str| {
             let bytes = |kind: &str| mean.get(&format!("gossip_{kind}_bytes_total{{topic=\"{topic}\"}}"));
             Some(100.0 - 100.0 * bytes("new")? / bytes("received").filter(|all| **all > 0.0)?)

@@ -54,7 +54,13 @@ impl Servers {
         let flags = [self.rpc_port, self.metrics_port, self.web_port];
         let mut ports = preferred;
         for (port, flag) in ports.iter_mut().zip(flags) {
-            *port = flag.filter(|_| index == 0).or_else(|| Some(*port).filter(|port| self.is_free(*port))).unwrap_or(0);
+            if index == 0
+                && let Some(flag) = flag
+            {
+                *port = flag;
+            } else if !self.is_free(*port) {
+                *port = 0;
+            }
         }
         ports
     }

@@ -36,8 +36,11 @@ impl ClaimsFile {
             let path = self.path.display();
             Failure::input(format!("cannot read the claims in {path}: {error}. Move the file away to forget them"))
         })?;
+        if content.genesis != self.genesis {
+            return Ok(());
+        }
         let seconds = date().millis() / 1_000;
-        for (claimant, date) in content.claims.into_iter().filter(|_| content.genesis == self.genesis) {
+        for (claimant, date) in content.claims {
             limits.restore(claimant, Duration::from_secs(seconds.saturating_sub(date)), Instant::now());
         }
         Ok(())

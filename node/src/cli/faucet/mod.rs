@@ -105,7 +105,9 @@ impl Faucet {
             return (StatusCode::BAD_REQUEST, "send a form with address=YOUR_ADDRESS, as `curl -d` does".to_owned());
         };
         let text = clean_text(&text);
-        if let Some(page) = self.payer.page.as_ref().filter(|_| text == "wallet") {
+        if text == "wallet"
+            && let Some(page) = &self.payer.page
+        {
             let voucher = Voucher::new(random_key());
             let gross = self.payer.amount().checked_add(Voucher::FEE).unwrap_or(self.payer.amount());
             return match self.give(voucher.owner(), gross, "a voucher", ip).await {

@@ -72,7 +72,10 @@ impl HealthcheckArgs {
         }
         let config = FileFlags::of_file(self.config.clone()).read()?;
         let listen = config.metrics.ok_or(Misuse::MetricsOff)?;
-        let expected = self.config.as_ref().filter(|_| config.node_key_file.is_file()).and_then(|file| {
+        let expected = self.config.as_ref().and_then(|file| {
+            if !config.node_key_file.is_file() {
+                return None;
+            }
             let peer = keypair(&read_key(&config.node_key_file).ok()?).ok()?.public().to_peer_id();
             Some(identity(peer, &file.canonicalize().ok()?))
         });
@@ -115,8 +118,8 @@ async fn ask(host: &str, path: &str) -> Result<Answer, Error> {
     stream.take(ANSWER_BYTES_MAX).read_to_end(&mut bytes).await?;
     let text = String::from_utf8_lossy(&bytes);
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text.as_ref(), ""));
-    let status = head.split_whitespace().nth(1).and_then(|status| status.parse().ok());
-    let status = status.filter(|_| head.starts_with("HTTP/")).ok_or(ErrorKind::InvalidData)?;
+    let status = head.strip_prefix("HTTP/").and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok());
+    let status = status.ok_or(ErrorKind::InvalidData)?;
     let node = head.lines().find_map(|line| line.strip_prefix(IDENTITY_HEADER)?.strip_prefix(": ")?.split_once(' '));
     Ok(Answer { status, node: node.map(|(peer, file)| [peer, file].map(str::to_owned)), body: body.to_owned() })
 }

@@ -135,7 +135,7 @@ impl InitArgs {
         if network.as_ref().zip(present_hash).is_some_and(|(network, hash)| network.file.genesis.hash() != hash) {
             return Err(Misuse::OtherGenesis(directory.to_owned()).into());
         }
-        let unwritten = network.as_ref().filter(|_| !file.exists());
+        let unwritten = if file.exists() { None } else { network.as_ref() };
         let is_created = is_resumed || !config.exists() || unwritten.is_some();
         let write_network =
             |directory: &Path| unwritten.map_or(Ok(()), |it| write_genesis(&genesis_file(directory), it));
@@ -244,7 +244,7 @@ impl InitArgs {
             }
             Ok(())
         })?;
-        let rpc_port = ports.first().map(|port| port.saturating_add(1)).filter(|_| !self.separate_hosts);
+        let rpc_port = if self.separate_hosts { None } else { ports.first().map(|port| port.saturating_add(1)) };
         report_network(directory, &devnet, Some(rpc_port), output);
         Ok(Exit::Ok)
     }

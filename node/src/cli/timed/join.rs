@@ -65,9 +65,11 @@ async fn ask_patiently(peers: &[Multiaddr], warn: impl Fn(&str)) -> Vec<Vec<(Mul
     let mut pause = PAUSES.0;
     loop {
         let outcomes = join_all(peers.iter().map(fetch_descriptions)).await;
-        let is_over = began.elapsed() >= PATIENCE || outcomes.iter().flatten().any(|(_, outcome)| outcome.is_ok());
+        if began.elapsed() >= PATIENCE || outcomes.iter().flatten().any(|(_, outcome)| outcome.is_ok()) {
+            return outcomes;
+        }
         let refusal = outcomes.iter().flatten().find(|(_, outcome)| outcome.as_ref().is_err_and(FetchError::may_pass));
-        let Some((address, Err(refusal))) = refusal.filter(|_| !is_over) else { return outcomes };
+        let Some((address, Err(refusal))) = refusal else { return outcomes };
         if pause == PAUSES.0 {
             warn(&format!("{address}: {refusal}; trying again for a minute"));
         }

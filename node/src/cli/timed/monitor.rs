@@ -78,8 +78,9 @@ impl Monitor {
         match event {
             ViewEvent::Block(_, delta) => self.payments += delta.txids.len(),
             ViewEvent::Status { outcome, .. } if matches!(outcome.status, Status::Final(_)) => {
-                let times = outcome.admitted_at.zip(outcome.final_at);
-                if let Some((from, to)) = times.filter(|_| self.finality_us.len() < SAMPLES_MAX) {
+                if self.finality_us.len() < SAMPLES_MAX
+                    && let Some((from, to)) = outcome.admitted_at.zip(outcome.final_at)
+                {
                     self.finality_us.push(to.micros_since(from));
                 }
             }
@@ -131,7 +132,7 @@ impl Monitor {
     fn log_signing(&mut self, view: &View) {
         let outlook = signing::Outlook::of(view);
         let has_vote = view.validator.is_some_and(|key| view.state.load().validators.index_of(&key).is_some());
-        let reason = outlook.reason().filter(|_| has_vote);
+        let reason = if has_vote { outlook.reason() } else { None };
         self.unsigned_ticks = if reason.is_some() { self.unsigned_ticks + 1 } else { 0 };
         if self.unsigned_ticks % SUMMARY_TICKS == STARTUP_TICKS {
             tracing::warn!(reason, remedy = completed(&outlook.advice()), "this validator does not sign");
@@ -140,7 +141,10 @@ impl Monitor {
 
     /// Logs each change of the validator's vote, but not those in the history that it replays.
     fn log_vote(&mut self, view: &View) {
-        let Some(key) = view.validator.filter(|_| view.synced.load(Ordering::Relaxed)) else { return };
+        let Some(key) = view.validator else { return };
+        if !view.synced.load(Ordering::Relaxed) {
+            return;
+        }
         let state = view.state.load_full();
         if self.vote_height.replace(state.height) == Some(state.height) {
             return;

@@ -38,7 +38,9 @@ pub async fn show(view: &View, output: Output) -> Infallible {
             format!("level with the network at block {height}")
         } else {
             was_behind = true;
-            if let Some(reason) = trend(view).and_then(losing_ground).filter(|_| Instant::now() >= warn_at) {
+            if let Some(reason) = trend(view).and_then(losing_ground)
+                && Instant::now() >= warn_at
+            {
                 tracing::warn!("{reason}");
                 warn_at = Instant::now() + WARNING_INTERVAL;
             }

@@ -103,7 +103,8 @@ pub(super) fn require_real(config: &NodeConfig, candidate: Candidate<'_>) -> Res
 
 /// Lets a start without a key offer all blocks that the directory's validator has recorded (D-3).
 pub(super) fn prepare_following(config: &NodeConfig, genesis: &Genesis) {
-    if let Some(history) = last_history(&config.data_dir).filter(|_| config.validator_key_file.is_none())
+    if config.validator_key_file.is_none()
+        && let Some(history) = last_history(&config.data_dir)
         && let Err(error) = confirm_last_block(&config.data_dir, &history, genesis.hash())
     {
         // The start reports a directory that is in use or damaged, with its remedy.

@@ -30,9 +30,10 @@ pub(super) async fn start(builder: &NodeBuilder) -> Result<Node, Failure> {
             Ok(node) => return Ok(node),
             Err(error) => Failure::from(error),
         };
-        let Some(missing) = missing_address(&failure).filter(|_| Instant::now() < deadline) else {
+        if Instant::now() >= deadline {
             return Err(failure);
-        };
+        }
+        let Some(missing) = missing_address(&failure) else { return Err(failure) };
         if awaited.as_ref() != Some(&missing) {
             let seconds = deadline.saturating_duration_since(Instant::now()).as_secs_f64().ceil();
             let hint = failure.hint().unwrap_or_default();

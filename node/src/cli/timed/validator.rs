@@ -8,7 +8,6 @@ use crate::cli::output::Output;
 use crate::cli::remedy::completed;
 use crate::config::{NodeConfig, Profile};
 use crate::exit::Exit;
-use crate::rpc::bond_advice;
 use crate::status::health::reach_text;
 use crate::status::quorum::key_and_profile;
 use clap::Subcommand;
@@ -52,17 +51,19 @@ impl ValidatorCommand {
             )),
             failure => failure.into(),
         })?;
-        let mut text = status.get("status").and_then(Value::as_str).unwrap_or_default().to_owned();
-        text.extend(details(&status));
         let is_set = |flag: &str| status.get(flag).and_then(Value::as_bool).unwrap_or(false);
         let next = match status.get("vote").and_then(Value::as_str) {
             _ if is_set("needs_bond") => next_step::to_bond(&config, client).await,
             Some("waiting" | "seat") if is_set("synced") => next_step::backup(&config),
             _ => None,
         };
+        let field = |name: &str| status.get(name).and_then(Value::as_str);
+        // The step for this machine takes the place of the node's general advice.
+        let brief = if next.is_some() { field("status_without_advice") } else { None };
+        let mut text = brief.or(field("status")).unwrap_or_default().to_owned();
+        text.extend(details(&status));
         if let Some((next, fields)) = next.zip(status.as_object_mut()) {
-            // The step for this machine takes the place of the node's general advice.
-            text = format!("{} {next}", text.replace(&format!(" {}", bond_advice()), ""));
+            text = format!("{text} {next}");
             fields.insert("next".to_owned(), completed(&next).into());
         }
         output.result(&status, || completed(&text));

@@ -187,7 +187,10 @@ impl Table {
 
     fn route(&mut self, event: &ViewEvent) {
         let body = self.follow(event);
-        let Some(trigger) = Trigger::of(event).filter(|_| !self.queues.is_empty()) else { return };
+        if self.queues.is_empty() {
+            return;
+        }
+        let Some(trigger) = Trigger::of(event) else { return };
         let mut deliveries = BTreeMap::new();
         if matches!(trigger, Trigger::Block(_)) {
             let height_alone = Arc::new((trigger, Vec::new()));

@@ -31,6 +31,7 @@ methods![Method {
     example: "[1]",
     access: Access::Read,
     public: Some(cost::SEND),
+    about_money: true,
     handler: Storage(activity),
 }];
 

@@ -33,6 +33,7 @@ methods![
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]"#,
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(validate_address),
     },
     Method {
@@ -44,6 +45,7 @@ methods![
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(balance),
     },
     Method {
@@ -73,6 +75,7 @@ methods![
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3", 50]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(address_history),
     },
     Method {
@@ -84,6 +87,7 @@ methods![
         example: r#"[["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(balances),
     },
     Method {
@@ -99,6 +103,7 @@ methods![
         example: r#"[["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(balance_sum),
     },
 ];
@@ -214,12 +219,15 @@ impl Tip {
 fn requested_tip(context: &Context, args: &Args, owners: &BTreeSet<Owner>) -> Result<Option<Tip>, RpcError> {
     let wants_tip = args.optional("tip")?.unwrap_or(false);
     let wants_total = args.optional("total")?.unwrap_or(false);
+    if !wants_total {
+        return Ok(wants_tip.then(|| Tip::of(context, None)));
+    }
     let pinned = context.pinned();
     let mut units = 0_u64;
-    for owner in owners.iter().filter(|_| wants_total) {
+    for owner in owners {
         units = units.saturating_add(pinned.chain.total_of(owner)?.units);
     }
-    Ok((wants_tip || wants_total).then(|| Tip::of(context, wants_total.then_some(Amount(units)))))
+    Ok(Some(Tip::of(context, Some(Amount(units)))))
 }
 
 fn address_history(context: &Context, args: &Args) -> Result<HistoryAtTip, RpcError> {
@@ -260,7 +268,7 @@ fn history_entry(entry: &Entry) -> HistoryEntry {
         spent: entry.spent,
         net: net.and_then(|net| net.try_into().ok()),
         memo: Some(hex::encode(&entry.memo)),
-        memo_text: memo_text(&entry.memo).filter(|_| coinbase != Some(true)).map(str::to_owned),
+        memo_text: if coinbase == Some(true) { None } else { memo_text(&entry.memo).map(str::to_owned) },
         admitted_ms: entry.position.is_none().then_some(entry.time_ms),
         position: entry.position,
         coinbase,

@@ -35,6 +35,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: true,
         handler: Memory(chain_info),
     },
     Method {
@@ -47,6 +48,7 @@ methods![
         example: "[]",
         access: Access::Operator,
         public: None,
+        about_money: false,
         handler: Storage(export_snapshot),
     },
     Method {
@@ -58,6 +60,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(block_count),
     },
     Method {
@@ -69,6 +72,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(best_block_hash),
     },
     Method {
@@ -80,6 +84,7 @@ methods![
         example: "[0]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(block_hash),
     },
     Method {
@@ -99,6 +104,7 @@ methods![
         example: "[0, 1]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(block),
     },
     Method {
@@ -114,6 +120,7 @@ methods![
         example: "[0]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(block_header),
     },
     Method {
@@ -126,6 +133,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(txout_set_info),
     },
 ];

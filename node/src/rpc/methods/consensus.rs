@@ -36,6 +36,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Memory(masternode_list),
     },
     Method {
@@ -47,6 +48,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: None,
+        about_money: false,
         handler: Storage(masternode_status),
     },
     Method {
@@ -59,6 +61,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(consensus_info),
     },
 ];
@@ -139,7 +142,7 @@ fn masternode(
     };
     let connected = view.validator == Some(key) || announced.as_ref().is_some_and(is_connected);
     let is_late = view.last_votes.is_below(&key, Height(state.height.0.saturating_sub(1)));
-    let shown = announced.as_ref().filter(|_| !context.is_public());
+    let shown = if context.is_public() { None } else { announced.as_ref() };
     let masternode = Masternode {
         validator: validator(context, member),
         index: state.validators.index_of(&key),
@@ -192,7 +195,7 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
     let outlook = Outlook::of(view);
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let (signing, signing_reason) = signing::state(view);
-    let (sentence, needs_bond) = status_sentence(context, &state, &all, outlook);
+    let (sentence, status_without_advice) = status_sentence(context, &state, &all, outlook);
     let status = MasternodeStatus {
         validator: key,
         active: member.is_some(),
@@ -220,21 +223,22 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
     let first_block = health::first_block(view);
     Ok(OwnStatus {
         status,
-        needs_bond,
+        needs_bond: status_without_advice.is_some(),
+        status_without_advice,
         claim: Claim::of(view.swarm.profiles.own()),
         first_block: first_block.map(|(height, _)| height),
         first_block_ms: first_block.map(|(_, time_ms)| time_ms),
     })
 }
 
-/// Returns whether this node votes, and any warnings, as text for its operator. The flag says whether
-/// that text advises a first bond.
+/// Returns whether this node votes, and any warnings, as text for its operator. If that text advises a first bond,
+/// also returns it without the advice.
 fn status_sentence(
     context: &Context,
     state: &ChainState,
     all: &ValidatorStatuses<'_>,
     outlook: Outlook,
-) -> (String, bool) {
+) -> (String, Option<String>) {
     let key = context.view.validator;
     let synced = context.synced();
     let bond_changes = key.is_some_and(|key| bond_changes(context, state, &key));
@@ -245,19 +249,19 @@ fn status_sentence(
     // The sentence about signing describes lost blocks in more detail.
     let is_awaiting = |sync: &SyncState| matches!(sync, SyncState::Stuck(reason) if lost_blocks(&context.view).as_ref() == Some(reason));
     let facts = Facts { key, state, params, synced, has_peers, has_quorum, outlook, bond_changes };
-    let (mut status, needs_bond) = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
+    let (status, without_advice) = match (SyncState::of(&context.view), launch(&context.view, &heard)) {
         (sync @ (SyncState::Holding(_) | SyncState::Stuck(_)), _) if !is_awaiting(&sync) => {
-            (format!("This node does not vote. It is {sync}."), false)
+            (format!("This node does not vote. It is {sync}."), None)
         }
-        (_, Some(launch)) => (format!("This node waits for the first block: {launch}."), false),
-        _ => (facts.sentence(), facts.needs_bond(all)),
+        (_, Some(launch)) => (format!("This node waits for the first block: {launch}."), None),
+        _ => (facts.sentence(), facts.needs_bond(all).then(|| facts.sentence_with(""))),
     };
     let view = &context.view;
     // These explain why `tip` or `sync` fails, which the sentence alone does not.
     let causes = [health::halt_warning(view), trend(view).and_then(losing_ground)];
-    status.extend(causes.into_iter().flatten().map(|cause| format!(" Warning: {cause}.")));
-    status.extend(health::problems(view, Place::Status).iter().map(|problem| format!(" {}", problem.sentence())));
-    (status, needs_bond)
+    let mut warnings: String = causes.into_iter().flatten().map(|cause| format!(" Warning: {cause}.")).collect();
+    warnings.extend(health::problems(view, Place::Status).iter().map(|problem| format!(" {}", problem.sentence())));
+    (format!("{status}{warnings}"), without_advice.map(|status| format!("{status}{warnings}")))
 }
 
 /// Returns whether a transaction in the pool makes or spends a bond for `key`.

@@ -25,6 +25,9 @@ pub mod cost {
 pub struct Details {
     /// Base cost on the public endpoint, or `None` if the method is not offered there.
     pub public: Option<u32>,
+    /// Whether the answer depends on the latest payments. Its objects and errors then have the field `current`, which
+    /// says whether this node can know those payments.
+    pub about_money: bool,
     /// Whether a call waits for the network, and so lets later calls of its connection pass.
     pub is_waiting: bool,
     /// Returns the schema of the result.
@@ -32,7 +35,7 @@ pub struct Details {
 }
 
 /// Defines `METHODS` and `DETAILS`, in the same order. An entry has the fields of `Method`, with
-/// `public` as in [`Details`]. Its `handler` is one of:
+/// `public` and `about_money` as in [`Details`]. Its `handler` is one of:
 ///
 /// | handler | function |
 /// |---|---|
@@ -72,7 +75,8 @@ macro_rules! methods {
     (@is_waiting $kind:ident) => { false };
     ($(Method {
         name: $name:expr, about: $about:expr, params: $params:expr, result: $result:expr, errors: $errors:expr,
-        example: $example:expr, access: $access:expr, public: $public:expr, handler: $kind:ident($function:expr) $(,)?
+        example: $example:expr, access: $access:expr, public: $public:expr, about_money: $about_money:expr,
+        handler: $kind:ident($function:expr) $(,)?
     }),* $(,)?) => {
         pub(in crate::rpc) const METHODS: &[$crate::rpc::method::Method] = &[$($crate::rpc::method::Method {
             name: $name,
@@ -88,6 +92,7 @@ macro_rules! methods {
         pub(in crate::rpc) const DETAILS: &[$crate::rpc::methods::define::Details] = &[$(
             $crate::rpc::methods::define::Details {
                 public: $public,
+                about_money: $about_money,
                 is_waiting: methods!(@is_waiting $kind),
                 schema: methods!(@schema $kind $function),
             }

@@ -35,6 +35,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000", true]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Async(transaction_finality),
     },
     Method {
@@ -47,6 +48,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000", 5000]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Waiting(wait_transaction_finality),
     },
     Method {
@@ -59,6 +61,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,
         public: Some(cost::SEND),
+        about_money: true,
         handler: Async(explain_transaction),
     },
 ];

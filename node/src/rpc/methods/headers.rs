@@ -21,6 +21,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(validators),
     },
     Method {
@@ -41,6 +42,7 @@ methods![
         example: "[1, 10]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(headers),
     },
     Method {
@@ -62,6 +64,7 @@ methods![
         example: "[0, 1]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(header_path),
     },
 ];

@@ -18,6 +18,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(network_info),
     },
     Method {
@@ -29,6 +30,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(wallet_page),
     },
     Method {
@@ -40,6 +42,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: None,
+        about_money: false,
         handler: Memory(peer_info),
     },
     Method {
@@ -52,6 +55,7 @@ methods![
         example: "[false]",
         access: Access::Unsafe,
         public: None,
+        about_money: false,
         handler: Memory(set_network_active),
     },
 ];

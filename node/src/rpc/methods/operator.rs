@@ -34,6 +34,7 @@ methods![
         example: r#"["/ip4/192.0.2.1/tcp/24100/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN"]"#,
         access: Access::Unsafe,
         public: None,
+        about_money: false,
         handler: Async(add_peer),
     },
     Method {
@@ -46,6 +47,7 @@ methods![
         example: r#"["12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN"]"#,
         access: Access::Unsafe,
         public: None,
+        about_money: false,
         handler: Async(drop_peer),
     },
     Method {
@@ -58,6 +60,7 @@ methods![
         example: r#"["12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN", 3600]"#,
         access: Access::Unsafe,
         public: None,
+        about_money: false,
         handler: Async(ban_peer),
     },
     Method {
@@ -69,6 +72,7 @@ methods![
         example: r#"["12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN"]"#,
         access: Access::Unsafe,
         public: None,
+        about_money: false,
         handler: Async(unban_peer),
     },
     Method {
@@ -80,6 +84,7 @@ methods![
         example: "[]",
         access: Access::Operator,
         public: None,
+        about_money: false,
         handler: Async(list_banned),
     },
     Method {
@@ -96,6 +101,7 @@ methods![
         example: r#"["info,timecoin_node::network=debug"]"#,
         access: Access::Operator,
         public: None,
+        about_money: false,
         handler: Memory(set_log_level),
     },
 ];

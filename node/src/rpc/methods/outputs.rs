@@ -39,6 +39,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000", 0]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(txout),
     },
     Method {
@@ -60,6 +61,7 @@ methods![
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3", {"limit": 100}]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(list_unspent),
     },
     Method {
@@ -72,6 +74,7 @@ methods![
         example: r#"[["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"], 150011000]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(select),
     },
     Method {
@@ -84,6 +87,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(slashed_stake),
     },
 ];

@@ -21,6 +21,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(mempool_info),
     },
     Method {
@@ -32,6 +33,7 @@ methods![
         example: "[true]",
         access: Access::Read,
         public: None,
+        about_money: false,
         handler: Memory(raw_mempool),
     },
     Method {
@@ -43,6 +45,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(mempool_entry),
     },
     Method {
@@ -54,6 +57,7 @@ methods![
         example: "[250]",
         access: Access::Read,
         public: Some(cost::SEND),
+        about_money: false,
         handler: Memory(estimate_fee),
     },
 ];

@@ -43,6 +43,7 @@ methods![Method {
     example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
     access: Access::Read,
     public: Some(cost::READ),
+    about_money: true,
     handler: Async(get_receipt),
 },];
 

@@ -28,6 +28,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Subscription(Topic::Blocks),
     },
     Method {
@@ -44,6 +45,7 @@ methods![
         example: "[]",
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Subscription(Topic::Finality),
     },
     Method {
@@ -57,6 +59,7 @@ methods![
         example: r#"["dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3"]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Subscription(Topic::Address),
     },
     Method {
@@ -68,6 +71,7 @@ methods![
         example: "[1]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(unsubscribe),
     },
     Method {
@@ -79,6 +83,7 @@ methods![
         example: "[1]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(unsubscribe),
     },
     Method {
@@ -90,6 +95,7 @@ methods![
         example: "[1]",
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(unsubscribe),
     },
 ];

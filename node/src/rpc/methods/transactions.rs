@@ -47,6 +47,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000", true]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(raw_transaction),
     },
     Method {
@@ -58,6 +59,7 @@ methods![
         example: r#"["0000000000000000000000000000000000000000000000000000000000000000"]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: true,
         handler: Storage(transaction),
     },
     Method {
@@ -69,6 +71,7 @@ methods![
         example: r#"["00000000"]"#,
         access: Access::Read,
         public: Some(cost::MEMORY),
+        about_money: false,
         handler: Memory(decode_raw_transaction),
     },
     Method {
@@ -105,6 +108,7 @@ methods![
         example: r#"[[], {}, []]"#,
         access: Access::Read,
         public: Some(cost::READ),
+        about_money: false,
         handler: Storage(create_raw_transaction),
     },
     Method {
@@ -124,6 +128,7 @@ methods![
         example: r#"["00000000"]"#,
         access: Access::Send,
         public: Some(cost::SEND),
+        about_money: false,
         handler: Waiting(sending::send_raw_transaction),
     },
     Method {
@@ -144,6 +149,7 @@ methods![
         example: r#"["00000000"]"#,
         access: Access::Send,
         public: Some(cost::SEND),
+        about_money: false,
         handler: Waiting(sending::send_and_wait),
     },
     Method {
@@ -156,6 +162,7 @@ methods![
         example: r#"[["00000000"]]"#,
         access: Access::Send,
         public: Some(cost::SEND),
+        about_money: false,
         handler: Waiting(sending::send_raw_transactions),
     },
     Method {
@@ -168,6 +175,7 @@ methods![
         example: r#"[["00000000"]]"#,
         access: Access::Read,
         public: Some(cost::SEND),
+        about_money: false,
         handler: Async(sending::test_mempool_accept),
     },
 ];

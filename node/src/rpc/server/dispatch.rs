@@ -11,7 +11,7 @@ use crate::rpc::limits::Client;
 use crate::rpc::method::{Access, Answer, Args, Handler, Method};
 use crate::rpc::methods::define::{Details, cost};
 use crate::rpc::methods::subscriptions::{ended_by, needs_websocket};
-use crate::rpc::schema::{ABOUT_MONEY, CURRENT};
+use crate::rpc::schema::CURRENT;
 use crate::rpc::table::{self, SCHEMAS};
 use crate::status::health::why_not_current;
 use axum::http::StatusCode;
@@ -117,7 +117,7 @@ impl Caller {
         };
         let started = Instant::now();
         // Checked first: a node that catches up during the call has read old data.
-        let is_current = ABOUT_MONEY.contains(&name).then(|| why_not_current(&self.context.view).is_none());
+        let is_current = details.about_money.then(|| why_not_current(&self.context.view).is_none());
         let answer = self.call(method, details, request.params(), exchange).await;
         let mut answer = answer.map_err(|error| error.naming_blocks(&self.context.view.chain));
         if let Some(is_current) = is_current {

@@ -209,9 +209,9 @@ impl Subscriber {
         if !self.advance(trigger).await? {
             return Ok(());
         }
-        match self.filter.select_shared(event).filter(|_| self.replayed_final.is_empty()) {
-            Some(notification) => self.notify(notification.get()).await,
-            None => self.send(self.filter.select(event)).await,
+        match self.filter.select_shared(event) {
+            Some(notification) if self.replayed_final.is_empty() => self.notify(notification.get()).await,
+            _ => self.send(self.filter.select(event)).await,
         }
     }
 

@@ -115,7 +115,9 @@ impl Facts {
 
     pub(super) fn sync(&self) -> Check {
         // During an outage, another text has the cause, and waiting may not help.
-        if let Some(cause) = self.gap.filter(|_| self.outage().is_none()) {
+        if let Some(cause) = self.gap
+            && self.outage().is_none()
+        {
             return Check::new(false, format!("{cause}; it waits for the validators' votes or a new block"));
         }
         let text = match &self.sync {

@@ -114,7 +114,7 @@ fn is_silent(view: &View) -> impl Fn(&PublicKey) -> bool {
     let blocks = if is_halted { 0 } else { SILENCE_MS.div_ceil(interval_ms).max(SILENT_BLOCKS_MIN) };
     let expected = Height(next.0.saturating_sub(blocks));
     let is_following = SyncState::of(view) == SyncState::Following;
-    let hung_key = view.validator.filter(|_| view.storage_stall().is_some());
+    let hung_key = if view.storage_stall().is_some() { view.validator } else { None };
     move |key| hung_key == Some(*key) || (is_following && view.last_votes.is_below(key, expected))
 }
 
@@ -134,7 +134,10 @@ fn faded(state: &ChainState, params: &Params, is_present: impl Fn(&PublicKey) ->
         let total = u128::from(sum(&returned));
         3 * (total - u128::from(largest(&returned))) > 2 * total
     });
-    absent.iter().filter(|_| helps).take(all.places()).map(|validator| validator.key).collect()
+    if !helps {
+        return Vec::new();
+    }
+    absent.iter().take(all.places()).map(|validator| validator.key).collect()
 }
 
 /// Returns whether `present` without its largest validator is a quorum of `validators`.

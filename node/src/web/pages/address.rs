@@ -128,7 +128,7 @@ fn payment(entry: &Entry, bonding: Option<Bonding>) -> Payment {
         Status::Final(_) | Status::Committed(_) => None,
         status => Some(format!("not final: {}", status_name(status).as_str())),
     };
-    let memo = memo_text(&entry.memo).filter(|_| !is_reward).map(str::to_owned);
+    let memo = if is_reward { None } else { memo_text(&entry.memo).map(str::to_owned) };
     Payment {
         txid: Id::new(entry.txid),
         status,

@@ -165,7 +165,7 @@ fn stage(step: Step, outcome: &Outcome, height: Option<u64>) -> Stage {
         (_, _, Some((at, received))) => format!("after {}", duration(at.micros_since(received))),
         _ => String::new(),
     };
-    let block = height.filter(|_| step.step == "committed");
+    let block = if step.step == "committed" { height } else { None };
     Stage { name, done: step.done, when, text: sentence(&step.text), block }
 }
 
@@ -211,10 +211,10 @@ fn find(context: &Reader, txid: &Txid) -> std::result::Result<Option<Found>, Rpc
         inputs,
         outputs: outputs(&transaction).take(PAGE_OUTPUTS_MAX).map(|output| made(context, output)).collect(),
         more_outputs: body.outputs.len().saturating_sub(PAGE_OUTPUTS_MAX),
-        fee: body.fee().filter(|_| !is_reward).map(Money),
+        fee: if is_reward { None } else { body.fee().map(Money) },
         groups: body.signers.iter().filter_map(group).collect(),
         bytes: count(transaction.encoded_len()),
-        memo: memo_text(&body.memo).filter(|_| !is_reward).map(str::to_owned),
+        memo: if is_reward { None } else { memo_text(&body.memo).map(str::to_owned) },
     };
     let amount = Money(paid(&transaction));
     let title = if is_reward {

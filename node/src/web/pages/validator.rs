@@ -78,7 +78,8 @@ pub async fn show(
     let view = &site.context.view;
     let state = view.state.load_full();
     let statuses = ValidatorStatuses::of(&state, &view.genesis.params);
-    let Some(member) = members(view, &state, &statuses, [key].iter()).pop().filter(|_| is_known(&state, &key)) else {
+    let member = if is_known(&state, &key) { members(view, &state, &statuses, [key].iter()).pop() } else { None };
+    let Some(member) = member else {
         let said = "As of the last block, this key has neither a vote nor a bond.";
         return Ok(site.missing(root, "There is no such validator", said, &text));
     };

@@ -45,7 +45,9 @@ impl Pacing {
 
     /// Returns whether to request the current proposal now.
     pub fn take_request(&mut self, is_missing: bool, now: Time) -> bool {
-        self.request = self.request.filter(|_| is_missing);
+        if !is_missing {
+            self.request = None;
+        }
         let Some((at, interval_ms)) = self.request.as_mut().filter(|(at, _)| *at <= now) else { return false };
         *at = now.plus_ms(*interval_ms);
         true

@@ -71,8 +71,10 @@ impl Blocks {
 
     /// Signs the new block with `hash`, unless the round has a proposal by now (D-13).
     pub(super) fn propose_built(&mut self, round: Round, hash: BlockHash, cx: &mut StepContext<'_>) {
-        let is_first = !self.rounds.candidates.contains_key(&round);
-        let Some((block, delta)) = self.rounds.checked.get(&hash).filter(|_| is_first) else { return };
+        if self.rounds.candidates.contains_key(&round) {
+            return;
+        }
+        let Some((block, delta)) = self.rounds.checked.get(&hash) else { return };
         let compact = CompactBlock {
             header: block.header.clone(),
             parent_commit: block.parent_commit.clone(),

@@ -196,7 +196,10 @@ impl Blocks {
         if cx.signer.is_own(&seal.voter) && seal.epoch >= epoch && !is_known() {
             cx.on_unknown_signature(seal.epoch);
         }
-        let Some(index) = cx.chain.validators().index_of(&seal.voter).filter(|_| seal.epoch == epoch) else { return };
+        if seal.epoch != epoch {
+            return;
+        }
+        let Some(index) = cx.chain.validators().index_of(&seal.voter) else { return };
         if let Some(evidence) = self.sealing.seals_of(index).find_map(|stored| TwoSeals::of(stored, &seal)) {
             cx.accuse(Evidence::Seals(evidence)); // two different seals
         }

@@ -46,9 +46,10 @@ impl Blocks {
     /// the last block's validator set, which may belong to the previous epoch.
     fn add_late_precommit(&mut self, vote: &BlockVote, cx: &mut StepContext<'_>) {
         let signers = &cx.chain.state.signers;
-        let Some(index) = signers.validators.index_of(&vote.voter).filter(|_| signers.epoch == vote.epoch) else {
+        if signers.epoch != vote.epoch {
             return;
-        };
+        }
+        let Some(index) = signers.validators.index_of(&vote.voter) else { return };
         let Some(commit) = &mut self.last_commit else { return };
         if vote.phase != BlockPhase::Precommit || vote.round != commit.round {
             return;

@@ -179,7 +179,10 @@ impl Payments {
         let has_advanced = self.pool.advance(txid, stage);
         // A proposal may wait for this certificate, even if the payment is not in the pool.
         self.has_new_data |= has_advanced || !self.pool.contains(txid);
-        let Some(entry) = self.pool.get(txid).filter(|_| has_advanced) else { return };
+        if !has_advanced {
+            return;
+        }
+        let Some(entry) = self.pool.get(txid) else { return };
         // The parents are final for the voters (F-8), so any that is not final here has lost its votes.
         for parent in &entry.parents {
             if self.lacks_votes(parent) {

@@ -103,7 +103,8 @@ impl Bodies {
             self.due.insert((want.at, txid));
             // Send every second request to any peer, since the one that mentioned the transaction
             // may withhold it.
-            let from = want.from.take().filter(|_| !want.tries.is_multiple_of(2));
+            let mentioned_by = want.from.take();
+            let from = if want.tries.is_multiple_of(2) { None } else { mentioned_by };
             want.asked = from.or(want.asked);
             by_peer.entry(from).or_default().push(txid);
         }

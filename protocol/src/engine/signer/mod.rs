@@ -124,7 +124,7 @@ impl StepContext<'_> {
     /// Returns this node's position among the validators, if it may sign (D-15, D-16, D-18).
     pub fn signing_index(&self) -> Option<ValidatorIndex> {
         let is_enabled = self.signer.suspension.is_none() && self.signer.recovery.is_none();
-        self.own_index().filter(|_| is_enabled && self.signer.awaited.is_none() && !self.chain.is_holding())
+        if is_enabled && self.signer.awaited.is_none() && !self.chain.is_holding() { self.own_index() } else { None }
     }
 
     /// Returns whether this node has stopped casting Prepare and Commit votes in this
@@ -145,7 +145,10 @@ impl StepContext<'_> {
 
     /// Votes for payments (F-2).
     pub fn vote_for_payments(&mut self, votes: Vec<(Phase, Txid)>) -> Option<Arc<VoteBatch>> {
-        let key = self.signing_key().filter(|_| self.may_vote())?;
+        if !self.may_vote() {
+            return None;
+        }
+        let key = self.signing_key()?;
         let batch = Arc::new(VoteBatch::sign(self.chain.state.epoch, votes, key, &self.chain.genesis));
         self.record(Record::Votes(Arc::clone(&batch)));
         self.effect(Effect::PublishVote(Vote::Finality(Arc::clone(&batch))));

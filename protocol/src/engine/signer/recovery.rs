@@ -51,10 +51,10 @@ impl Signer {
 
     /// Returns the time of the next round of requests.
     pub fn deadline(&self) -> Option<Time> {
-        self.recovery
-            .as_ref()
-            .filter(|_| self.suspension.is_none() && self.awaited.is_none())
-            .map(|recovery| recovery.next_at)
+        if self.suspension.is_some() || self.awaited.is_some() {
+            return None;
+        }
+        self.recovery.as_ref().map(|recovery| recovery.next_at)
     }
 
     /// Clears the seal and the recovery responses (D-18) of the epoch that ended.

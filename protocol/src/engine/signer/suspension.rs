@@ -162,7 +162,7 @@ impl StepContext<'_> {
         let before = self.signer.suspension;
         let suspension = Suspension {
             // Newer votes do not make an incomplete history complete.
-            cause: before.filter(|_| cause == Cause::NewerThanBlocks).map_or(cause, |before| before.cause),
+            cause: if cause == Cause::NewerThanBlocks { before.map_or(cause, |before| before.cause) } else { cause },
             after_epoch: before.map_or(epoch, |before| before.after_epoch.max(epoch)).max(tip.epoch),
             after_ms: before.map_or(until_ms, |before| before.after_ms.max(until_ms)),
         };

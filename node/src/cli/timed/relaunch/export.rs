@@ -65,7 +65,7 @@ impl ExportArgs {
         let key = validator.as_ref().map(|(key, _)| key);
         let export = Export::collect(&genesis, &chain, history.iter().flat_map(OldHistory::records))?;
         let tip = export.tip();
-        let signer = key.filter(|_| doubt.is_none());
+        let signer = if doubt.is_none() { key } else { None };
         let name = key.map_or_else(|| format!("follower-{}", tip.height), |key| short(&key.public()));
         let path = self.output.clone().unwrap_or_else(|| format!("{name}.export").into());
         let draft = Draft::write(&export, &chain, signer, &path)?;

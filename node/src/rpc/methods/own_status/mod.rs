@@ -25,6 +25,8 @@ pub(super) struct OwnStatus {
     pub(super) status: MasternodeStatus,
     /// Whether the next step towards a vote is to bond money for its key, which has none.
     pub(super) needs_bond: bool,
+    /// The text of `status` without its general advice to bond, for a caller that has its own; null unless `needs_bond`.
+    pub(super) status_without_advice: Option<String>,
     #[serde(flatten)]
     pub(super) claim: Claim,
     /// The height from which on this node has all blocks; null while its disk does not answer.
@@ -74,6 +76,11 @@ pub struct Facts<'a> {
 impl Facts<'_> {
     /// Returns whether this node votes, and if not, why not and what to do next.
     pub fn sentence(&self) -> String {
+        self.sentence_with(&bond_advice())
+    }
+
+    /// Like [`sentence`](Self::sentence), with `advice` for a key that needs a first bond.
+    pub fn sentence_with(&self, advice: &str) -> String {
         let Some(key) = &self.key else {
             return "This node does not vote: it has no validator key. To make one, run `timed keys --generate \
                     --validator-key FILE` and set validator.key_file. A validator that was started without its key \
@@ -83,7 +90,7 @@ impl Facts<'_> {
         if let Some(sentence) = self.uncertainty() {
             return sentence;
         }
-        format!("{}{}", self.standing(key), self.unbonding(key))
+        format!("{}{}", self.standing(key, advice), self.unbonding(key))
     }
 
     /// Returns a sentence about the withdrawn bonds of `key` that are still locked, or an empty string.
@@ -97,9 +104,9 @@ impl Facts<'_> {
     }
 
     /// Describes the vote of a key whose bond is known.
-    fn standing(&self, key: &PublicKey) -> String {
+    fn standing(&self, key: &PublicKey, advice: &str) -> String {
         let all = ValidatorStatuses::of(self.state, self.params);
-        let Some(status) = self.status(key, &all) else { return without_bond(key, &all) };
+        let Some(status) = self.status(key, &all) else { return without_bond(key, &all, advice) };
         match (status.membership, self.not_signing()) {
             (Membership::Removed, _) if all.bond(key).0 == 0 => {
                 "This node lost its vote for good, because its key signed messages that contradict each other. A \
@@ -131,7 +138,9 @@ impl Facts<'_> {
 
     /// Returns the reason why this node cannot tell the present state of its bond, if there is one.
     fn uncertainty(&self) -> Option<String> {
-        if let Some(sentence) = self.not_signing().filter(|_| self.outlook.awaited_tip.is_some()) {
+        if self.outlook.awaited_tip.is_some()
+            && let Some(sentence) = self.not_signing()
+        {
             return Some(sentence);
         }
         let needs_no_peers = self.synced && self.has_quorum;
@@ -266,15 +275,15 @@ impl Facts<'_> {
     }
 }
 
-/// Returns the advice for a key without a bond. `timed validator status` replaces it with the next step.
-pub(crate) fn bond_advice() -> String {
-    format!("Bond at least {} TIME with `time-cli bond AMOUNT --validator-key FILE`.", time(Weight(BOND_UNITS_MIN)))
+/// Returns the general advice for a key without a bond, after a space.
+fn bond_advice() -> String {
+    format!(" Bond at least {} TIME with `time-cli bond AMOUNT --validator-key FILE`.", time(Weight(BOND_UNITS_MIN)))
 }
 
 /// Explains why a key has no vote.
-fn without_bond(key: &PublicKey, all: &ValidatorStatuses<'_>) -> String {
+fn without_bond(key: &PublicKey, all: &ValidatorStatuses<'_>, advice: &str) -> String {
     if all.bond(key).0 == 0 {
-        return format!("This node does not vote: no money is bonded for its key. {}", bond_advice());
+        return format!("This node does not vote: no money is bonded for its key.{advice}");
     }
     let bond = time(all.bond(key));
     let lasting = all.lasting_bond(key);

@@ -22,7 +22,7 @@ impl Pool {
 
     /// Returns another payment that an input of `transaction` is locked to.
     pub fn locked_conflict(&self, transaction: &Transaction) -> Option<Txid> {
-        self.claimants(transaction, |coin| &coin.lock).next().filter(|_| !is_broken(Mutation::VoteAgainstLock))
+        if is_broken(Mutation::VoteAgainstLock) { None } else { self.claimants(transaction, |coin| &coin.lock).next() }
     }
 
     pub fn locks(&self) -> Vec<(OutPoint, Txid)> {
@@ -90,7 +90,9 @@ impl Pool {
                 coin.commit.take_if(|spender| *spender == txid);
                 coin.commit
             });
-            if let Some(loser) = committed.filter(|_| !is_broken(Mutation::SealListsLosers)) {
+            if let Some(loser) = committed
+                && !is_broken(Mutation::SealListsLosers)
+            {
                 self.listed -= usize::from(self.payments.update(&loser, |loser| take(&mut loser.is_listed)));
             }
         }
