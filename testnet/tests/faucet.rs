@@ -4,13 +4,13 @@
 use crate::support::{TESTNET, testnet, timed};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
+use std::time::Duration;
 use timecoin_harness::socket::body;
-use timecoin_harness::{NetworkDirectory, Node, Process, block_on, command, http};
+use timecoin_harness::{Fate, NetworkDirectory, Node, Process, block_on, command, http, link};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::UNITS_PER_TIME;
 
@@ -98,32 +98,13 @@ fn visitors_who_wait_share_a_payment_as_far_as_the_money_goes() {
 
 /// Forwards connections to a node. From the first payment on, its answers are lost until `is_cut` is cleared.
 fn failing_line(server: SocketAddr, is_cut: Arc<AtomicBool>) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let first_payment = Arc::new(Once::new());
-    let carry = move |mut from: TcpStream, mut to: TcpStream, has_answers: bool| {
-        let mut buffer = vec![0; 1 << 16];
-        while let Ok(length @ 1..) = from.read(&mut buffer) {
-            if String::from_utf8_lossy(&buffer[..length]).contains("\"method\":\"send") {
-                first_payment.call_once(|| is_cut.store(true, Ordering::SeqCst));
-            }
-            if (has_answers && is_cut.load(Ordering::SeqCst)) || to.write_all(&buffer[..length]).is_err() {
-                break;
-            }
+    let first_payment = Once::new();
+    link(server, move |chunk| {
+        if String::from_utf8_lossy(chunk.bytes).contains("\"method\":\"send") {
+            first_payment.call_once(|| is_cut.store(true, Ordering::SeqCst));
         }
-        let _ = to.shutdown(Shutdown::Both);
-    };
-    std::thread::spawn(move || {
-        for near in listener.incoming().flatten() {
-            let Ok(far) = TcpStream::connect(server) else { return };
-            let back = (far.try_clone().unwrap(), near.try_clone().unwrap(), true);
-            for (from, to, has_answers) in [back, (near, far, false)] {
-                let carry = carry.clone();
-                std::thread::spawn(move || carry(from, to, has_answers));
-            }
-        }
-    });
-    address
+        if chunk.is_answer && is_cut.load(Ordering::SeqCst) { Fate::HangUp } else { Fate::Delayed(Duration::ZERO) }
+    })
 }
 
 #[test]

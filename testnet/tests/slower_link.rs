@@ -5,49 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use timecoin_harness::http::fetch;
+use timecoin_harness::{Fate, link};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions, NodeProcess, node_arguments};
 use timecoin_testnet::endpoints::Endpoints;
 use timecoin_testnet::load::{Connections, Run, Shape};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 
 /// At this rate, the slow link holds more payments than a node accepts before it has learned the new time.
 const SHAPE: Shape =
     Shape { rate: 800.0, seconds: 30, nodes: 2, accounts: 100, double_spends: 0.0, chains: 0.0, seed: 1 };
 const SLOW_MS: u64 = 600;
 
-/// Passes on all bytes, each after the delay that holds when it arrives.
-async fn pipe(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay_ms: Arc<AtomicU64>) {
-    let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
-    tokio::spawn(async move {
-        while let Some((due, bytes)) = receiver.recv().await {
-            sleep_until(due).await;
-            let _ = to.write_all(&bytes).await;
-        }
-    });
-    let mut buffer = vec![0; 1 << 16];
-    while let Ok(length @ 1..) = from.read(&mut buffer).await {
-        let due = Instant::now() + Duration::from_millis(delay_ms.load(Ordering::Relaxed));
-        sender.send((due, buffer[..length].to_vec())).unwrap();
-    }
-}
-
 /// Starts a link to the TCP address among `addresses`, and returns the address of its near end.
-async fn link(addresses: &[String], delay_ms: Arc<AtomicU64>) -> String {
+fn link_to(addresses: &[String], delay_ms: Arc<AtomicU64>) -> String {
     let address = addresses.iter().find(|address| address.contains("/tcp/")).unwrap();
     let far: u16 = address.split('/').nth(4).unwrap().parse().unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let near = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let (from_client, to_client) = client.into_split();
-            let (from_server, to_server) = TcpStream::connect(("127.0.0.1", far)).await.unwrap().into_split();
-            tokio::spawn(pipe(from_client, to_server, Arc::clone(&delay_ms)));
-            tokio::spawn(pipe(from_server, to_client, Arc::clone(&delay_ms)));
-        }
-    });
+    let delay = move || Duration::from_millis(delay_ms.load(Ordering::Relaxed));
+    let near = link(([127, 0, 0, 1], far).into(), move |_| Fate::Delayed(delay())).port();
     address.replace(&format!("/tcp/{far}"), &format!("/tcp/{near}"))
 }
 
@@ -61,7 +35,7 @@ async fn linked_pair(options: &ClusterOptions, delay_ms: &Arc<AtomicU64>) -> (Ve
         let directory = node.directory.clone().unwrap();
         let arguments = node_arguments(options, &directory, &peers);
         let (process, said) = NodeProcess::start(node.number, &directory, &options.program, &arguments).await.unwrap();
-        peers.push(link(&said.peers, Arc::clone(delay_ms)).await);
+        peers.push(link_to(&said.peers, Arc::clone(delay_ms)));
         node.ws = said.rpc.as_ref().map(|url| url.replacen("http", "ws", 1));
         (node.rpc, node.metrics, node.pid) = (said.rpc, said.metrics, None);
         processes.push(process);

@@ -1,12 +1,13 @@
 //! Launches `timed` on ports that the system chooses, and reads its state.
 
 use crate::http::fetch;
+use crate::process::LOG_LINES;
 use crate::programs::{SCRATCH, timed};
 use crate::{Process, command, poll, run, text, until};
 use serde_json::Value;
 use std::fs::{File, read_to_string};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// Default length of an epoch in a [`NetworkDirectory`].
 pub const EPOCH_BLOCKS: u64 = 5;
@@ -58,10 +59,11 @@ impl NetworkDirectory {
         let directory = self.path(name);
         std::fs::create_dir_all(&directory).unwrap();
         let mut node = command(wrapper[0]);
-        node.args(&wrapper[1..]).arg(timed()).args(["--json", "run"]).current_dir(&directory);
+        node.args(&wrapper[1..]).arg(timed());
+        let mut node = Node::run(node);
+        node.current_dir(&directory);
         node.env("TIMED_NODE__GENESIS", text(&self.path("genesis.toml")));
         node.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/udp/0/quic-v1");
-        node.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
         node.envs(name.starts_with("node-").then_some(("TIMED_VALIDATOR__KEY_FILE", "validator.key")));
         node.stderr(File::create(directory.join("node.log")).unwrap());
         node
@@ -98,9 +100,12 @@ impl NetworkDirectory {
 impl Drop for NetworkDirectory {
     /// Prints the end of each log if the test has failed.
     fn drop(&mut self) {
-        for node in self.path("").read_dir().into_iter().flatten().flatten().filter(|_| std::thread::panicking()) {
+        if !std::thread::panicking() {
+            return;
+        }
+        for node in self.path("").read_dir().into_iter().flatten().flatten() {
             let log = read_to_string(node.path().join("node.log")).unwrap_or_default();
-            let last = log.lines().skip(log.lines().count().saturating_sub(15));
+            let last = log.lines().skip(log.lines().count().saturating_sub(LOG_LINES));
             last.for_each(|line| eprintln!("{}: {line}", node.file_name().display()));
         }
     }
@@ -135,12 +140,19 @@ pub struct Node {
 }
 
 impl Node {
+    /// Completes a command that names a `timed`, so that it runs a node on free ports. A test's own flags win over
+    /// these ports.
+    pub fn run(mut timed: Command) -> Command {
+        timed.args(["--json", "run"]).stderr(Stdio::piped());
+        timed.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0");
+        timed.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
+        timed
+    }
+
     /// Returns the command for the node that `timed init` has prepared in `directory`.
     pub fn command(directory: &Path) -> Command {
-        let mut node = command(timed());
-        node.args(["--json", "run", "--log-level", "error", "--config"]).arg(directory.join("config.toml"));
-        node.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
-        node.args(["--listen", "/ip4/127.0.0.1/tcp/0"]);
+        let mut node = Self::run(command(timed()));
+        node.arg("--config").arg(directory.join("config.toml"));
         node
     }
 

@@ -3,7 +3,8 @@
 //! - [`until`], [`poll`], [`within`] and [`soon`] wait. Each fails after [`WAIT_TIMEOUT`], and says for what.
 //! - [`command`] is the only way to name a program. One beyond the base system needs [`has_programs`] first.
 //! - [`Process`] and [`run`] start programs, and kill them and their children when the test passes or fails.
-//! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports.
+//! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports. A test that fails prints the logs.
+//! - [`link`] forwards connections, and delays, loses or ends them.
 //! - [`http`] and [`socket`] are clients that send exactly the given bytes, and [`html`] follows links.
 //! - [`heavy`] and [`await_room_for_cluster`] limit the number of tests that need the processor.
 //!
@@ -19,6 +20,7 @@
 pub mod html;
 pub mod http;
 mod launch;
+mod link;
 mod outside;
 mod port;
 mod process;
@@ -28,6 +30,7 @@ pub mod socket;
 mod wait;
 
 pub use launch::{Dev, EPOCH_BLOCKS, NetworkDirectory, Node, await_snapshot, remove_bootstrap};
+pub use link::{Chunk, Fate, link, listen};
 pub use outside::{can_mount, has_programs, installed_path, skip};
 pub use port::Port;
 #[cfg(unix)]

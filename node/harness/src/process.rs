@@ -8,15 +8,21 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
+/// Number of lines that a failed test prints from the end of each log.
+pub(crate) const LOG_LINES: usize = 15;
+
 /// A running child. It is killed with its descendants when this is dropped.
 pub struct Process {
     child: Child,
     lines: Receiver<String>,
+    /// All of standard error once that is closed, if the command pipes it.
+    log: Option<Receiver<Vec<u8>>>,
     what: String,
 }
 
 impl Process {
-    /// Starts a command; its standard output is read line by line.
+    /// Starts a command; its standard output is read line by line. If its standard error is piped, a test that fails
+    /// prints the end of that.
     pub fn start(command: &mut Command) -> Self {
         let what = format!("{command:?}");
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap_or_else(|error| panic!("{what}: {error}"));
@@ -29,7 +35,8 @@ impl Process {
                 }
             }
         });
-        Self { child, lines, what }
+        let log = child.stderr.take().map(read);
+        Self { child, lines, log, what }
     }
 
     /// Returns the process id.
@@ -88,6 +95,13 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         kill_with_descendants(&mut self.child);
+        if std::thread::panicking()
+            && let Some(Ok(log)) = self.log.as_ref().map(|log| log.recv_timeout(Duration::from_secs(1)))
+        {
+            let log = String::from_utf8_lossy(&log);
+            let last = log.lines().skip(log.lines().count().saturating_sub(LOG_LINES));
+            last.for_each(|line| eprintln!("process {}: {line}", self.id()));
+        }
     }
 }
 

@@ -58,8 +58,7 @@ impl Solo {
 
     /// Asserts that the node refuses to start, with a one-sentence remedy.
     fn assert_refused(&self, file: &str, remedy: &str) {
-        let config = self.file("config.toml");
-        let ran = run(command(env!("CARGO_BIN_EXE_timed")).args(["--json", "run", "--config", text(&config)]));
+        let ran = run(&mut Node::command(&self.directory));
         assert_eq!(ran.code, 4, "{}", ran.err);
         assert!(ran.err.contains(file) && ran.err.contains(remedy), "{}", ran.err);
         assert!(!ran.err.contains("panicked"), "{}", ran.err);

@@ -33,6 +33,7 @@ fn a_node_may_open_as_many_files_as_the_system_allows() {
     let node = Node::command(&network.path("node-1"));
     let mut shell = command("sh");
     shell.args(["-c", r#"ulimit -S -n 256 && exec "$0" "$@""#]).arg(node.get_program()).args(node.get_args());
+    shell.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let running = Node::start(&mut shell);
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", running.process.id())).unwrap();
     let line = limits.lines().find(|line| line.starts_with("Max open files")).unwrap();

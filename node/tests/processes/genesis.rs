@@ -28,10 +28,7 @@ impl Operator {
     }
 
     fn start(&self) -> Node {
-        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
-        timed.args(["--json", "run", "--config"]).arg(self.config()).args(["--log-level", "error"]);
-        timed.args(["--listen", &self.port.listen(), "--rpc-listen", "127.0.0.1:0", "--no-web"]);
-        Node::start(timed.args(["--metrics-listen", "127.0.0.1:0"]))
+        Node::start(Node::command(&self.directory).args(["--listen", &self.port.listen(), "--no-web"]))
     }
 }
 

@@ -8,18 +8,11 @@ use std::path::Path;
 use std::process::Output;
 use timecoin_harness::{WAIT_TIMEOUT, command, http, output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 /// Starts a proxy for `node` whose `listunspent` claims that each output holds `units`.
-async fn liar(node: SocketAddr, units: u64) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(lie(stream, node, units));
-        }
-    });
-    address
+fn liar(node: SocketAddr, units: u64) -> SocketAddr {
+    timecoin_harness::listen(move |stream| lie(stream, node, units))
 }
 
 /// Answers one request.
@@ -73,7 +66,7 @@ async fn a_node_that_lies_about_amounts_cannot_make_a_wallet_burn_its_money_l_10
     let (rpc, state) = (node.rpc.unwrap(), tempfile::tempdir().unwrap());
     let whole = u64::from(COINS) * COIN_UNITS;
     for units in [150_000, 2 * COIN_UNITS] {
-        let sent = send(liar(rpc, units).await, state.path()).await;
+        let sent = send(liar(rpc, units), state.path()).await;
         let said = String::from_utf8(sent.stderr).unwrap();
         assert!(!sent.status.success() && said.contains("is said to hold"), "{said}");
         let balance = call(&rpc, "getbalance", json!([address(2)])).await.unwrap();

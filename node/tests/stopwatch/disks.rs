@@ -155,7 +155,7 @@ fn a_second_signal_ends_a_stop_that_waits_and_frees_the_directory() {
     run(&mut again).fails_with("wait until it has ended");
     assert_eq!(node.process.insist("-INT").code(), Some(1));
     assert!(!network.log("node-1").contains("within 25 s"));
-    Node::start(again.stderr(std::process::Stdio::null())).await_blocks(1);
+    Node::start(&mut again).await_blocks(1);
 }
 
 /// Regression test: only SIGKILL ended it.

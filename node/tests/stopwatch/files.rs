@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 
 use std::fs::{File, read_to_string};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use timecoin_harness::{NetworkDirectory, Node, Ran, command, installed_path, poll, run, until};
 
@@ -22,9 +23,8 @@ struct Operator {
 }
 
 fn start(network: &NetworkDirectory, peer: Option<&Node>) -> Node {
-    let mut timed = command(env!("CARGO_BIN_EXE_timed"));
-    timed.args(["--json", "run", "--config=../node-1/config.toml", "--listen=/ip4/127.0.0.1/udp/0/quic-v1"]);
-    timed.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
+    let mut timed = Node::command(Path::new("../node-1"));
+    timed.arg("--listen=/ip4/127.0.0.1/udp/0/quic-v1");
     timed.args(peer.map(|peer| format!("--bootstrap={}", peer.address())));
     timed.env("TMPDIR", network.path(""));
     std::fs::create_dir_all(network.path("release")).unwrap();

@@ -127,9 +127,8 @@ impl Player {
 
     fn start(&mut self, arguments: &[&str]) {
         let config = self.network.path(&format!("net/node-{}/config.toml", self.nodes.len() + 1));
-        let mut timed = command(text(&self.program));
-        timed.args(["--json", "run", "--config", text(&config), "--log-level", "error", "--no-metrics", "--no-web"]);
-        timed.args(["--listen", "/ip4/127.0.0.1/tcp/0", "--rpc-listen", "127.0.0.1:0"]);
+        let mut timed = Node::run(command(text(&self.program)));
+        timed.args(["--config", text(&config), "--no-metrics", "--no-web"]);
         // The release knows no later rule set, and would not announce one.
         timed.args(["--set", "consensus.rules_max=2"]);
         self.nodes.push(Node::start(timed.args(arguments)));

@@ -7,8 +7,8 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use timecoin_harness::{Port, Process, RUNTIME, block_on, run};
-use tokio::net::{TcpListener, TcpStream};
+use timecoin_harness::{Port, Process, listen, run};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
@@ -39,17 +39,10 @@ pub fn tls_before(net: &Net, server: SocketAddr, name: &str) -> SocketAddr {
     let config =
         config.with_single_cert(vec![made.cert.der().clone()], made.key_pair.serialize_der().try_into().unwrap());
     let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
-    let listener = block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-    let address = listener.local_addr().unwrap();
-    RUNTIME.spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let accepted = acceptor.accept(stream);
-            tokio::spawn(async move {
-                tokio::io::copy_bidirectional(&mut accepted.await?, &mut TcpStream::connect(server).await?).await
-            });
-        }
-    });
-    address
+    listen(move |stream| {
+        let accepted = acceptor.accept(stream);
+        async move { tokio::io::copy_bidirectional(&mut accepted.await?, &mut TcpStream::connect(server).await?).await }
+    })
 }
 
 #[test]

@@ -5,49 +5,20 @@ use crate::shop::net::{ANN, BOB, Net, SHOP, TIME, by};
 use crate::shop::proxy::{asks_for_tip, forward, liar, refusal, respond, serve};
 use crate::shop::traffic::{Customers, PRICE, Till};
 use serde_json::{Value, json};
-use std::io::{self, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::io;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::mpsc;
-use std::thread::{sleep, spawn};
-use std::time::{Duration, Instant};
-use timecoin_harness::{Node, Port, heavy, until};
+use std::time::Duration;
+use timecoin_harness::{Fate, Node, Port, heavy, link, until};
 
 /// Age of a connection from which it is slow. A handshake would not survive the delay.
 const HANDSHAKE: Duration = Duration::from_secs(2);
 
 /// Relays connections to `target`, and delays what comes back.
 fn slow_line(target: SocketAddr, delay: Duration) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let relay = move |near: TcpStream| -> io::Result<()> {
-        let far = TcpStream::connect(target)?;
-        pump(near.try_clone()?, far.try_clone()?, Duration::ZERO);
-        pump(far, near, delay);
-        Ok(())
-    };
-    spawn(move || listener.incoming().flatten().map(relay).for_each(drop));
-    address
-}
-
-fn pump(mut source: TcpStream, mut sink: TcpStream, delay: Duration) {
-    let opened = Instant::now();
-    let (sender, held) = mpsc::channel();
-    spawn(move || {
-        let mut buffer = [0; 16_384];
-        while let Ok(length @ 1..) = source.read(&mut buffer) {
-            let due = Instant::now() + if opened.elapsed() < HANDSHAKE { Duration::ZERO } else { delay };
-            let _ = sender.send((due, buffer[..length].to_vec()));
-        }
-    });
-    spawn(move || {
-        sink.set_nodelay(true)?;
-        for (due, bytes) in held {
-            sleep(due.saturating_duration_since(Instant::now()));
-            sink.write_all(&bytes)?;
-        }
-        sink.shutdown(Shutdown::Write)
-    });
+    link(target, move |chunk| {
+        Fate::Delayed(if chunk.is_answer && chunk.age >= HANDSHAKE { delay } else { Duration::ZERO })
+    })
 }
 
 /// A validator, and two nodes that hear it 1.5 and 3 s late.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use timecoin_client::wallet::read_key;
 use timecoin_client::{Chain, Client, Error, Trust, Wallet};
 use timecoin_harness::{Node, Port, Process, Ran, await_snapshot, block_on, command, poll, run, until};
@@ -106,11 +106,10 @@ impl Net {
     }
 
     pub fn timed(&self, node: u8) -> Command {
-        let mut timed = timed();
-        timed.args(["--json", "run"]).current_dir(self.path(&format!("net/node-{node}"))).stderr(Stdio::null());
-        timed.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
+        let mut timed = Node::run(timed());
+        timed.current_dir(self.path(&format!("net/node-{node}")));
         timed.env("TIMED_NODE__GENESIS", "../genesis.toml").env("TIMED_NODE__DATA_DIR", "data");
-        timed.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0").env("TIMED_VALIDATOR__KEY_FILE", "validator.key");
+        timed.env("TIMED_VALIDATOR__KEY_FILE", "validator.key");
         timed
     }
 

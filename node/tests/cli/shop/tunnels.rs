@@ -5,9 +5,9 @@ use crate::shop::net::{ANN, Net, SHOP, by};
 use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
-use timecoin_harness::{Port, Process, RUNTIME, block_on, run, until};
+use timecoin_harness::{Port, Process, listen, run, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 /// A spelling of 127.0.0.1 that the wallet takes for a name. So the proxy applies, and yet nothing leaves this machine.
 const HOST: &str = "0x7f000001";
@@ -29,28 +29,25 @@ impl Relay {
 
     /// Starts a relay that answers the requests with these `methods` itself.
     fn with(to: SocketAddr, status: u16, methods: &'static [&str]) -> Self {
-        let listener = block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-        let relay = Self { address: listener.local_addr().unwrap(), heads: Arc::default() };
-        let heads = Arc::clone(&relay.heads);
-        RUNTIME.spawn(async move {
-            while let Ok((mut near, _)) = listener.accept().await {
-                let heads = Arc::clone(&heads);
-                tokio::spawn(async move {
-                    let mut head = String::new();
-                    while !head.ends_with("\r\n\r\n") {
-                        head.push(near.read_u8().await?.into());
-                    }
-                    heads.lock().unwrap().push_str(&head);
-                    let mut far = TcpStream::connect(to).await?;
-                    match methods.iter().any(|method| head.starts_with(method)) {
-                        true => near.write_all(format!("HTTP/1.1 {status} X\r\n\r\n").as_bytes()).await?,
-                        false => far.write_all(head.as_bytes()).await?,
-                    }
-                    copy_bidirectional(&mut near, &mut far).await
-                });
+        let heads = Arc::<Mutex<String>>::default();
+        let noted = Arc::clone(&heads);
+        let address = listen(move |mut near| {
+            let heads = Arc::clone(&noted);
+            async move {
+                let mut head = String::new();
+                while !head.ends_with("\r\n\r\n") {
+                    head.push(near.read_u8().await?.into());
+                }
+                heads.lock().unwrap().push_str(&head);
+                let mut far = TcpStream::connect(to).await?;
+                match methods.iter().any(|method| head.starts_with(method)) {
+                    true => near.write_all(format!("HTTP/1.1 {status} X\r\n\r\n").as_bytes()).await?,
+                    false => far.write_all(head.as_bytes()).await?,
+                }
+                copy_bidirectional(&mut near, &mut far).await
             }
         });
-        relay
+        Self { address, heads }
     }
 
     fn saw(&self, text: &str) -> usize {

@@ -3,28 +3,21 @@
 use crate::network::cluster::{Node, TCP, config};
 use libp2p::multiaddr::Protocol;
 use std::time::Duration;
+use timecoin_harness::{Fate, link};
 use timecoin_protocol::wire::Topic;
-use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
-
-/// Forwards one connection to `port` until `cut`. Then it drops all bytes, as a lost line does.
-async fn line(listener: TcpListener, port: u16, cut: CancellationToken) {
-    let (mut near, _) = listener.accept().await.unwrap();
-    let mut far = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-    cut.run_until_cancelled(tokio::io::copy_bidirectional(&mut near, &mut far)).await;
-    let _ = tokio::io::copy(&mut far, &mut tokio::io::sink()).await;
-}
 
 /// Regression test: after a kill or a new address, a node stayed mute until it was restarted.
 #[tokio::test(flavor = "multi_thread")]
 async fn gossip_heals_in_both_directions_n_38() {
     let mut peer = Node::start(config(TCP)).await;
     let Some(Protocol::Tcp(port)) = peer.address().iter().nth(1) else { panic!("not TCP") };
-    let (listener, cut) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), CancellationToken::new());
+    let cut = CancellationToken::new();
+    let seen = cut.clone();
+    let fate = move || if seen.is_cancelled() { Fate::Lost } else { Fate::Delayed(Duration::ZERO) };
+    let entrance = Protocol::Tcp(link(([127, 0, 0, 1], port).into(), move |_| fate()).port());
     let mut settings = config(TCP);
-    let entrance = Protocol::Tcp(listener.local_addr().unwrap().port());
     settings.bootstrap = vec![peer.address().replace(1, |_| Some(entrance)).unwrap()];
-    tokio::spawn(line(listener, port, cut.clone()));
     let first = Node::start(settings.clone()).await;
     peer.expect_ready(&first.network).await;
     cut.cancel();

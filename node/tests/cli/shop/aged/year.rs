@@ -32,9 +32,8 @@ fn released(program: &str) -> PathBuf {
 fn served_bytes(aged: &Aged, timed: &Path) -> usize {
     let home = tempfile::tempdir().unwrap();
     copy(&aged.net.path("written"), &home.path().join("data"));
-    let mut start = command(timed);
-    start.args(["--json", "run", "--log-level=error", "--data-dir=data", "--listen=/ip4/127.0.0.1/tcp/0"]);
-    start.args(["rpc", "metrics", "web"].map(|server| format!("--{server}-listen=127.0.0.1:0")));
+    let mut start = Node::run(command(timed));
+    start.arg("--data-dir=data");
     let node = Node::start(start.arg("--genesis").arg(aged.net.path("net/genesis.toml")).current_dir(&home));
     let cli = |line: &str| run(command(released("time-cli")).args(line.split(' ')).current_dir(&home)).ok();
     let line =
