@@ -39,7 +39,8 @@ impl BlockServer {
         self.answer(id, move |view| {
             let answer = view.snapshots.answer(request);
             if answer.is_none() && request == SnapshotRequest::Latest {
-                view.catch_up.snapshot_wanted.notify_one(); // the peer asks again (D-21)
+                // There is no snapshot to offer. Have one written, for the peer's next attempt (D-21).
+                view.catch_up.snapshot_wanted.notify_one();
             }
             answer
         });
@@ -54,7 +55,8 @@ impl BlockServer {
         let server = self.clone();
         self.tasks.spawn_blocking(move || {
             let body = read(&server.view);
-            drop(permit); // the answer releases the peer's next request, which needs it
+            // The answer lets the peer's next request in, which could be refused if we still held the permit.
+            drop(permit);
             server.send(body.map_or(Command::Refuse(id), |body| Command::Respond(id, body)));
         });
     }
@@ -74,8 +76,8 @@ fn response(request: BlocksRequest, block: impl Fn(Height) -> Option<Arc<Committ
     let mut height = request.from;
     let mut bytes = 0_usize;
     let rules_after = |committed: &CommittedBlock| RuleSet::after(&committed.block.coinbase);
-    // A program that lacks the new rules may be unable to decode later blocks. It would drop the whole response, and never
-    // learn that it must be upgraded.
+    // End the response after a block that changes the consensus rules. A peer with an older program may be unable to
+    // decode later blocks. It would drop the whole response, and never learn that it must be upgraded.
     let changes_rules = |last: &Arc<CommittedBlock>| {
         let header = &last.block.header;
         let parent = || block(Height(header.height.0.saturating_sub(1)));

@@ -47,7 +47,7 @@ impl Callers {
     pub(super) fn insert(&mut self, number: u64, admission: Admission) {
         self.waiting.insert(number, admission);
         if self.waiting.len() > CALLS_WAITING_MAX {
-            // Dropping the sender tells the caller that the node is busy.
+            // Too many callers wait. Dropping the oldest one's reply channel tells it that the node is busy.
             self.waiting.pop_first();
         }
     }
@@ -92,7 +92,7 @@ impl EffectHandler {
         let mut bundles = Vec::new();
         let mut for_peers = Vec::new();
         let mut answers = Vec::new();
-        // Events are the bulk of a turn. Leaving them in `effects` spares copying them to another list.
+        // Most effects are events, which are handled last. Leaving them in `effects` spares a copy.
         for effect in effects.extract_if(.., |effect| !matches!(effect, Effect::Event(_))) {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),
@@ -102,14 +102,14 @@ impl EffectHandler {
             }
         }
         bundles.extend(votes.take());
-        // Commands leave in a row, so they share packets. Transactions precede the votes and
-        // queries that name them.
+        // Send all commands back to back, so that the swarm can put them into the same packets. Transactions go first,
+        // or peers would have to request the ones that our votes and queries name.
         self.gossip(now);
         let failed = for_peers.into_iter().filter_map(|effect| self.carry_out(now, effect)).collect();
         bundles.into_iter().for_each(|bundle| self.send(Command::Publish(Topic::Votes, bundle)));
         effects.into_iter().for_each(|event| _ = self.carry_out(now, event));
         self.readers.catch_up(now);
-        // Clients hear of the whole turn at once. Otherwise their thread would wake and write for each payment.
+        // Answer all clients together. Otherwise their thread would wake up and write once for each payment.
         answers.into_iter().for_each(|(tag, result)| self.callers.answer(tag, result));
         self.readers.announce();
         failed
@@ -160,7 +160,8 @@ impl EffectHandler {
         let Some(uplink_since) = swarm.position.load().uplinks.iter().map(|(_, since)| *since).max() else { return };
         let due = self.rebroadcast.stranded.due(now, uplink_since, &self.view.pool);
         if !due.is_empty() {
-            // A rebroadcast of this turn may have the same payments, and gossip would drop an equal message (N-12).
+            // The second argument only makes the message unique. A rebroadcast at the same time may have packed the
+            // same payments with `now`, and gossip would drop an identical message as a duplicate (N-12).
             lock(&swarm.resent).extend(pack(&due, now.0.wrapping_add(1)));
             swarm.peer_control.wake();
         }
@@ -184,7 +185,8 @@ impl EffectHandler {
 
     fn carry_out(&mut self, now: Time, effect: Effect) -> Option<RequestId> {
         match effect {
-            Effect::PublishTransactions(_) | Effect::PublishVote(_) => {} // batched by `perform`
+            // `perform` takes these two out beforehand and sends them in batches.
+            Effect::PublishTransactions(_) | Effect::PublishVote(_) => {}
             Effect::PublishProposal(proposal) => self.send(Command::Publish(Topic::Blocks, encode(&*proposal))),
             Effect::Request(id, destination, request) => return self.request(id, destination, &request),
             Effect::Respond(tag, response) => {

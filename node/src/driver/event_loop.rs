@@ -59,7 +59,8 @@ pub(crate) struct EventLoop<'a> {
 impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, handler: &EffectHandler, clock: Clock) -> Self {
         Self {
-            // Another `Arc` than ours, so that the first turn has a summary.
+            // `Summary::update` compares the peers' heights by pointer. A separate `Arc` counts as a change, so the
+            // first turn always publishes a summary.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,
@@ -94,7 +95,7 @@ impl<'a> EventLoop<'a> {
             has_ordered = has_ordered || self.order_batch(&links, None);
             let items = if has_ordered { links.batches.recv().ok() } else { self.inbox.take(until) };
             let Some(items) = items else { return Ok(()) };
-            // The next batch is ordered before this turn runs, so that verifying and deciding overlap.
+            // Ask the verifier's thread for the next batch before processing this one, so that the two overlap.
             let pause = self.pace.pause();
             has_ordered = self.order_batch(&links, pause);
             self.view.is_pacing.store(pause.is_some(), Ordering::Relaxed);
@@ -130,14 +131,16 @@ impl<'a> EventLoop<'a> {
         }
         if inputs.is_empty() && questions.is_empty() && self.deadline().is_none_or(|at| at > now) {
             self.pace.note(now, 0, processor_waits);
-            return Ok(()); // a small message yielded no input
+            // The engine has no work: verification dropped or deferred all messages, and no timer is due.
+            return Ok(());
         }
         self.view.work.admissions.inc_by(inputs.iter().map(payments_in).sum::<usize>() as u64);
         self.gaps.check(now, &mut self.decider.engine, &self.peer_heights);
         let pending = self.decider.turn(now, inputs)?;
         self.pace.note(now, pending.admissions(), processor_waits);
         let engine = &self.decider.engine;
-        // An answer may contain a vote of this turn, so it waits for the sync like the vote itself.
+        // A reply may contain a vote that this node has just cast, which must not leave before it is on disk. So
+        // replies go to the writer, which releases them after its sync.
         self.notes.extend(questions.into_iter().map(|question| match question {
             Question::Certificate(txid, reply) => Note::Certificate(engine.certificate(&txid), reply),
             Question::Support(txid, reply) => Note::Support(engine.support(&txid), reply),
@@ -184,7 +187,7 @@ impl<'a> EventLoop<'a> {
     /// Tells the engine which answers are still arriving (N-14).
     fn follow_transfers(&mut self, now: Time) {
         for (id, kind) in self.view.swarm.transfers.take_advanced().into_iter().map(tags::request) {
-            // Requests for snapshots have ids of their own.
+            // The snapshot download numbers its requests itself, so the engine does not know these ids.
             if kind != Some(RequestKind::Snapshot) {
                 self.decider.engine.note_progress(now, id);
             }
@@ -223,7 +226,8 @@ impl<'a> EventLoop<'a> {
                     Input::Transactions(Source::Local(tag), vec![transaction])
                 })
             }
-            DriverInput::Job(_) => None, // already verified
+            // `Inbox::verified` has already replaced every job by its result.
+            DriverInput::Job(_) => None,
             DriverInput::Question(question) => {
                 questions.push(question);
                 None
@@ -234,7 +238,8 @@ impl<'a> EventLoop<'a> {
     /// Notes what an input shows about the queue, the heights of peers and the votes of validators.
     fn observe(&mut self, input: &Input) {
         let height = self.decider.engine.chain_state().height;
-        // A vote far ahead must not count for the heights in between.
+        // Readers see the highest height at which each validator has voted. Cap it at our next block, or one vote for a
+        // far height would make its validator look active at all heights up to that.
         let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
         match input {
             Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Processed(GossipId(tag.0))),

@@ -159,7 +159,8 @@ impl GapDetector {
         let weight = self.directory.connected_weight(&state.validators, &position.frozen);
         let has_weak_quorum = state.validators.has_honest(weight);
         let had_weak_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum);
-        // The remaining validators may be cut off together with this node. Only a feed would say so.
+        // If the connected validators have just fallen to a third of the weight or less, the remaining ones may be cut
+        // off together with this node. So they stop counting as sources, unless they report their breaks (a feed).
         let has_lost_quorum = had_weak_quorum && !has_weak_quorum;
         let retired = position.retired_feed.map(Source::Feed);
         if self.sources.iter().any(|((_, source), since)| Some(*source) == retired && *since <= now) {
@@ -175,11 +176,13 @@ impl GapDetector {
         });
         let is_unbroken = self.sources.values().any(|since| *since <= now);
 
-        // Votes for a block may arrive only after it, or not at all if a status has brought them first.
+        // Forget peers that have sent no block vote at the last three heights. One height would be too strict: votes
+        // may arrive after their block, or be dropped as duplicates because a status response brought them first.
         self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
         let present = self.present_sources(state, &position);
-        // The old sources may be dead already, so a new one counts only once that would have shown. It need not
-        // wait if a gap covers that time, or if it takes over from sources that the node no longer needs.
+        // A connection can be dead for a while before that is noticed. If a new source counted at once, it would hide
+        // the votes lost in that time, so it must first overlap with the old ones. It need not if a gap is reported for
+        // that time anyway, or if it takes over from sources that the node no longer needs.
         let is_handover =
             (has_weak_quorum && !had_weak_quorum) || self.sources.keys().any(|old| !present.contains(old));
         let counts_at_once = has_gap || !is_unbroken || is_handover;
@@ -193,7 +196,8 @@ impl GapDetector {
         let weighted = state.validators.members().iter().filter(|member| !member.weight.is_seat());
         let nodes =
             weighted.filter_map(|member| Some((self.directory.node_of(&member.key)?, Source::Validator(member.key))));
-        // A payment can become final without the votes of a few validators. So those count only as relays, if they can.
+        // Unless the connected validators have over a third of the weight, a payment can become final without any vote
+        // of theirs. They then count only through their feeds, except for old releases, which have none.
         let mut sources: Vec<_> =
             nodes.filter(|(peer, _)| self.has_weak_quorum || !position.feeds.contains_key(peer)).collect();
         if sources.is_empty() {
@@ -210,9 +214,9 @@ impl GapDetector {
     /// Returns the reason for which votes may be getting lost now, if there is one.
     fn obstacle(&self, now: Time, state: &ChainState, peer_heights: &PeerHeights) -> Option<GapCause> {
         let view = self.directory.view();
-        // A block that is dated far ahead shows only that our clock is behind.
+        // Use the absolute difference: a block dated far ahead is not recent, but shows that our clock is behind.
         let tip_age_ms = date().millis().abs_diff(state.time_ms);
-        // Peers may lie about their heights, so a new block overrules them.
+        // Peers may lie about their heights, so with a recent block this node is not behind, whatever they claim.
         let is_tip_new = state.height.0 > 0 && tip_age_ms <= view.new_block_age_ms_max().max(BEHIND_MS_MAX);
         if !is_tip_new && !peer_heights.is_caught_up(state.height, false) {
             Some(GapCause::Behind)

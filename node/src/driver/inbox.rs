@@ -46,8 +46,8 @@ impl Inbox<'_> {
         }
         self.verifier.check(jobs, &|_, result, _| checked.borrow_mut().push(result));
         let mut checked = checked.into_inner();
-        // A vote that came before its transaction would be stored as early, and schedule a request for the body. The
-        // sort is stable, so parents stay before their children.
+        // Put transactions first. If the engine saw a vote before its transaction, it would buffer the vote and
+        // schedule a needless request for the transaction. The sort is stable, so parents stay before their children.
         checked.sort_by_key(|item| {
             !matches!(item, DriverInput::Local { .. } | DriverInput::Input(Input::Transactions(..)))
         });

@@ -115,13 +115,15 @@ impl Intake {
         let lane = job.lane();
         let bytes = job.bytes();
         let is_of_payments = matches!(job, Job::Votes { .. } | Job::Gossip { topic: Topic::Transactions, .. });
-        // Without a free core, verifiers would only split a turn's batch, and a signature costs more in a small one.
+        // While no core is free, let the driver verify more itself. The verifier threads could not run in parallel
+        // anyway. They would only split the batch, and batch verification costs more per signature in small batches.
         let lacks_cores = self.view.is_pacing.load(Ordering::Relaxed);
         let budget = if lacks_cores { TURN_BULK_BYTES_MAX } else { DRIVER_VERIFY_BYTES_MAX };
         if bytes > if is_of_payments { budget } else { LONE_BYTES_MAX } {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
-        // Messages that peers wait to have relayed must not wait for a turn (N-36).
+        // Subscribers get a vote from us only once it is verified, so it must not queue behind the driver's work.
+        // `hand_over` succeeds only if the driver is idle; otherwise the verifier threads take the message (N-36).
         let is_relayed = lane == Lane::Urgent && self.view.relay_needs.has_takers();
         let input = DriverInput::Job(Box::new(job));
         let queued = if is_relayed {
@@ -148,7 +150,8 @@ impl Intake {
         let asks_of_voter = matches!(&request, Request::Status(status) if status.voter.is_some());
         if asks_of_voter && !self.listeners.allow(peer, Instant::now()) {
             self.view.overload.requests.count();
-            return self.command(Command::Refuse(id)); // over quota (N-16)
+            // The answer, all recent signatures of one validator, can take megabytes, so it has a low quota (N-16).
+            return self.command(Command::Refuse(id));
         }
         let input = Input::Asked(self.peers.of(peer).tag, Waiting::Peer(id).tag(), request);
         if self.driver.try_push(Lane::Urgent, DriverInput::Input(input), body.len()).is_err() {
@@ -160,7 +163,7 @@ impl Intake {
     fn answered(&self, id: OutboundId, peer: PeerId, body: Vec<u8>) {
         let from = self.peers.of(peer);
         match request(id) {
-            // Opinions are unsigned and urgent, so they go straight to the driver.
+            // Answers to Avalanche polls are urgent and have no signature to check, so they skip the verifier threads.
             (id, Some(RequestKind::Query)) => self.opinions(id, from, &body),
             (id, kind) if SnapshotRequests::is_own(id, kind) => self.snapshots.answered(id, body),
             (request, Some(kind)) => {
@@ -175,7 +178,8 @@ impl Intake {
 
     fn opinions(&self, id: RequestId, from: SourcePeer, body: &[u8]) {
         let answer = Response::decode(RequestKind::Query, body);
-        // The answer to a poll has no signature to check. It may be a lie, so it only steers our preference (S-12).
+        // The answer to a poll has no signature to check. A lie can only sway which side of a double spend this node
+        // votes for; finality still takes a quorum of signed votes (S-12).
         let input = answer.map(|answer| Input::Answered(id, from.tag, Verified::assume_verified(answer)));
         let input = input.unwrap_or_else(|_| {
             self.unreadable(from.peer);
@@ -199,7 +203,7 @@ impl Intake {
             Call::Submit(transaction, admission) => (transaction, admission, false),
             Call::Test(transaction, admission) => (transaction, admission, true),
             Call::Ask(question) => {
-                // Dropping the question tells the caller that the node is busy.
+                // If the queue is full, the question is dropped with its reply channel, and the caller sees "busy".
                 let _ = self.driver.try_push(Lane::Urgent, DriverInput::Question(question), 0);
                 return;
             }

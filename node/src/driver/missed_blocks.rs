@@ -50,7 +50,8 @@ impl Cause {
     fn between(before: &Totals, after: &Totals, block_interval: Duration) -> Self {
         let length = after.at.saturating_duration_since(before.at);
         let waiting = after.waiting.zip(before.waiting).map(|(after, before)| after.saturating_sub(before));
-        // A thread that gets no processor after a sync would make the disk look slow.
+        // A sync's measured time includes the thread's wait for a processor afterwards. Subtract those waits, or a busy
+        // processor would make the disk look slow.
         let on_disk = after.syncing.saturating_sub(before.syncing).saturating_sub(waiting.unwrap_or_default());
         let syncs = u32::try_from(after.syncs.saturating_sub(before.syncs)).unwrap_or(u32::MAX);
         let mean_sync = on_disk.checked_div(syncs).unwrap_or_default();
@@ -121,7 +122,7 @@ impl MissedBlocks {
         let date_ms = crate::clock::date().millis().saturating_sub_signed(view.clock_ahead_ms.load(Ordering::Relaxed));
         let block_ms = block.block.header.time_ms;
         let age_ms = date_ms.saturating_sub(block_ms);
-        // A first sync has millions of blocks, for which the measurement would cost time.
+        // Asking the system for the thread's waits takes time, so skip that for the many blocks of an initial sync.
         if block_ms >= view.started_at.millis() || age_ms < BEHIND_MS_MIN {
             self.count_waits(view);
         }
@@ -142,7 +143,8 @@ impl MissedBlocks {
         period.missed += u64::from(commit.signatures.iter().all(|signature| signature.validator != index));
         period.last_age_ms = age_ms;
         period.was_behind |= age_ms >= BEHIND_MS_MIN;
-        // A starved node may need minutes for the usual number of blocks.
+        // End the period early once blocks arrive very late: a node that is short of processor time may need minutes
+        // for the usual number of blocks, and the warning would wait as long.
         let is_over = |period: &mut Period| {
             (period.blocks >= MISSED_BLOCKS_PERIOD_BLOCKS_MIN || age_ms >= BEHIND_MS_MIN)
                 && period.begin.at.elapsed() >= Duration::from_millis(MISSED_BLOCKS_PERIOD_MS_MIN)
@@ -170,7 +172,8 @@ impl MissedBlocks {
         let Period { begin, blocks, missed, first_age_ms, last_age_ms, was_behind } = *period;
         let interval = Duration::from_millis(view.genesis.params.block_interval_ms);
         let cause = (missed * MISSED_BLOCKS_DIVISOR >= blocks).then(|| Cause::between(&begin, end, interval));
-        // Catching up keeps even a good disk and processor busy, and other checks report a lost connection.
+        // If the node was behind, warn only if it is not gaining on the chain and its machine is slow. Catching up
+        // keeps even a good disk and processor busy, and other checks report a lost connection.
         let is_slow_machine = matches!(cause, Some(Cause::Disk { .. } | Cause::Processor { .. }));
         if was_behind && (last_age_ms < first_age_ms || !is_slow_machine) {
             return;

@@ -214,7 +214,8 @@ impl Driver {
             run_stages(inbox, &mut event_loop, &mut writer, publisher)
         };
         let result = run();
-        // Whatever ends the node, closing a deleted file would destroy it. Its loss may also have caused the error.
+        // If a database file was deleted while open, closing it would destroy the last copy. So look for that and
+        // rescue the data even if the driver has failed. Such a loss may be what caused the failure.
         WatchedFiles::check(&view.chain, &mut writer.journal, || true).map_err(TurnError::from)?;
         result?;
         local_payments::save(view.chain.dir(), &event_loop.decider.engine.local_payments());
@@ -242,10 +243,11 @@ fn run_stages(
         let (executions, to_execute) = mpsc::sync_channel::<Execution>(1);
         let (results, executed) = mpsc::channel();
         let executing = threads::spawn(scope, "executor", queue, move || {
-            lower_priority(BEHIND_CONSENSUS); // payments go first
+            // Executing a large block must not take the processor from the threads that vote on payments.
+            lower_priority(BEHIND_CONSENSUS);
             for execution in to_execute {
                 let _ = results.send(execution.run());
-                // A driver with a full queue is awake.
+                // Wake the driver, so that it collects the result. If its queue is full, it is awake anyway.
                 let _ = queue.try_push(Lane::Urgent, DriverInput::Input(Input::Wake), 0);
             }
         });

@@ -60,9 +60,9 @@ pub(super) fn pack(transactions: &[Arc<Transaction>], repeat: u64) -> Vec<Vec<u8
 
 /// Encodes a batch whose transactions have `bytes` together.
 fn message(batch: &[&Arc<Transaction>], bytes: usize, repeat: u64) -> Vec<u8> {
-    // The count and `repeat` take at most nine bytes each.
+    // Besides the transactions, the message has two integers, their count and `repeat`, of at most nine bytes each.
     let mut message = Vec::with_capacity(bytes + 18);
-    // A list of references has the same encoding as a list of values, and a tuple the same as the batch (W-1).
+    // This tuple has the same encoding as a `TransactionBatch` (W-1), and spares cloning the transactions into one.
     append(&(batch, repeat), &mut message);
     message
 }

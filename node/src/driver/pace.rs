@@ -40,13 +40,14 @@ impl Pace {
         if now < self.since.plus_ms(TURN_LOAD_WINDOW_MS) {
             return;
         }
-        // A shorter pause than this gathers no second payment. Only admitted payments count, so junk
-        // cannot make a quiet node pause.
+        // `gap` is the mean time between payments. A shorter pause would add delay without batching anything. Only
+        // admitted payments count, so invalid ones cannot make a quiet node pause.
         let gap = Duration::from_micros(now.micros_since(self.since)).checked_div(self.payments);
         let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
         let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };
         let mean_wait = waits.zip(self.waits).and_then(|(waits, before)| waits.mean_since(before));
-        // Going only half of the way keeps pause and load from swinging.
+        // A longer pause lowers the load, which in turn shortens the pause. Move only halfway to the target, so that
+        // this feedback does not oscillate.
         let halfway = |wait: Duration| (self.pause.unwrap_or_default() + wait * TURN_PAUSE_PER_WAIT) / 2;
         let pause = mean_wait.map(|wait| halfway(wait).min(TURN_PAUSE_MAX)).filter(is_useful);
         *self = Self { pause, since: now, payments: 0, waits };

@@ -92,11 +92,12 @@ impl Publisher {
 
     pub fn write(&mut self, writer: &mut Writer, pending: PendingTurns<Note>) -> Result<(), DriverError> {
         if pending.has_blocks() {
-            // A write would hide that its file was overwritten. The look after it notes the new progress.
+            // A backup copied over a live file is noticed by the file's progress going back, which a new write would
+            // hide. So check the files before the write, and again right after it to record the new progress.
             self.check_files(writer)?;
             self.files_due = Instant::now();
         }
-        // A write may fail because its file is lost.
+        // If the write fails because a file was deleted or replaced, report that cause instead of the write's error.
         let (effects, notes) =
             self.persist(writer, pending).or_else(|error| self.check_files(writer).and(Err(error)))?;
         self.release(effects, notes)
@@ -125,17 +126,20 @@ impl Publisher {
     pub fn release(&mut self, effects: Vec<Effect>, notes: Vec<Note>) -> Result<(), DriverError> {
         let view = Arc::clone(&self.handler.view);
         for effect in &effects {
-            // With two histories, anything that these turns call final may be wrong, so none of it leaves.
+            // A fork means that a quorum has signed a chain that conflicts with ours. Anything that these turns call
+            // final may then be wrong, so stop before any effect is performed.
             if let Effect::Event(Event::Fork(fork)) = effect {
                 return Err(DriverError::Fork(*fork));
             }
         }
-        // A gap shows before the state of its turn, and ends only after the payments that it hid (P-10).
+        // During a gap, this node may have missed votes, and readers must not take its answers as current. So show the
+        // start of a gap before these turns' changes, and its end only after the payments that it had hidden (P-10).
         let (gap, last_hearing) = hearings(&notes);
         gap.into_iter().for_each(|gap| view.show_hearing(gap));
         let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));
         let (answers, changes): (Vec<_>, Vec<_>) = notes.into_iter().partition(is_answer);
-        // Readers see the new chain state together with all that these turns did to the pool (P-9).
+        // Apply the new chain state and the pool's changes as one atomic change. Otherwise a reader could combine the
+        // new ledger with the old pool, and count a payment twice or not at all (P-9).
         let change = view.begin_change();
         changes.into_iter().for_each(|note| self.apply(note, &effects));
         self.perform(effects);
@@ -162,11 +166,12 @@ impl Publisher {
                 self.handler.readers.show(&summary);
                 self.summary = *summary;
             }
-            Note::Hearing(_) => {} // shown around the other notes
+            // `release` shows these itself, before and after all other notes.
+            Note::Hearing(_) => {}
             Note::DateOffset(offset_ms) => self.handler.readers.date_offset_ms = offset_ms,
             Note::Processed(id) => self.handler.view.queued_gossip.remove(id),
             Note::Caller(number, admission) => self.handler.callers.insert(number, admission),
-            // The callers may have given up by now.
+            // A failed send only means that the caller has stopped waiting.
             Note::Certificate(certificate, reply) => drop(reply.send(certificate)),
             Note::Support(support, reply) => drop(reply.send(support)),
         }
@@ -187,7 +192,7 @@ impl Publisher {
         failed.extend(self.body_requests.exchange(&mut effects, &view.queued_gossip, has_arrived, now));
         failed.extend(self.handler.perform(now, effects));
         for id in failed {
-            // If the queue is full, the engine times the request out.
+            // Tell the engine that the request was not sent. If the queue is full, the request times out instead.
             let _ = self.queue.try_push(Lane::Urgent, DriverInput::Input(Input::Failed(id)), 0);
         }
     }

@@ -21,7 +21,8 @@ impl RecoveryQuota {
     pub fn allow(&self, peer: PeerId, now: Instant) -> bool {
         let mut buckets = lock(&self.0);
         if buckets.len() >= PEER_TAGS_MAX && !buckets.contains_key(&peer) {
-            return false; // more peers than can be connected
+            // The table already has as many peers as can be connected. Refuse, to keep its size bounded.
+            return false;
         }
         buckets.entry(peer).or_insert_with(|| Bucket::full(BURST, now)).take(now, PER_SECOND, BURST)
     }
@@ -45,7 +46,7 @@ mod tests {
         for ms in (0..10_000).step_by(10) {
             let now = start + Duration::from_millis(ms);
             answered += u32::from(listeners.allow(greedy, now));
-            // An honest validator asks twice per second (D-18).
+            // A restarted validator asks for its own signatures twice a second (D-18), and must not be refused.
             assert!(ms % 500 != 0 || listeners.allow(honest, now), "{ms}");
         }
         let most = VOTER_REQUESTS_PER_SECOND_MAX * (10 + 2);

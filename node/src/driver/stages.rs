@@ -52,7 +52,8 @@ impl<N> PendingTurns<N> {
     /// Takes as many of the next turns as can share a sync with this one (D-2).
     pub fn grouped(mut self, waiting: impl Iterator<Item = Self>) -> Self {
         let mut waiting = waiting.take(PENDING_TURNS_MAX - 1);
-        // A compaction replaces the log with the records as of its own turn, so it would lose those of later turns.
+        // Stop at a turn that compacts the log (`live` is set). Compaction replaces the log with the records as of that
+        // turn, so records of later turns in the same write would be lost.
         while self.live.is_none()
             && let Some(next) = waiting.next()
         {
@@ -162,7 +163,8 @@ impl Decider {
     pub fn compaction<N>(&mut self) -> PendingTurns<N> {
         self.compacted_at = self.engine.chain_state().height.0;
         self.log_growth.store(0, Ordering::Relaxed);
-        // A vote history that is ahead of the chain stays untouched (D-16).
+        // If the journal is newer than the stored blocks, as after restoring old data, the engine has not replayed it
+        // yet. Replacing it with the engine's records would erase votes that this validator has signed (D-16).
         let live = self.engine.awaited_tip().is_none().then(|| self.engine.live_records());
         PendingTurns { turn: Turn::default(), blocks: Vec::new(), live, notes: Vec::new() }
     }
@@ -202,7 +204,7 @@ impl Writer {
     pub(super) fn commit<N>(&mut self, pending: PendingTurns<N>) -> Result<(Vec<Effect>, Vec<N>), StoreError> {
         let before = self.journal.bytes();
         let effects = pending.turn.commit(&mut self.journal)?;
-        // Publish blocks before the events that mention them.
+        // Make the blocks readable before returning the effects, so that a reader who gets a block's event can find it.
         self.ledger.publish(pending.blocks)?;
         if let Some(live) = pending.live {
             self.journal.compact(&live)?;

@@ -27,7 +27,7 @@ pub(super) fn spawn<'scope, T: Send + 'scope>(
         work()
     };
     let spawned = Builder::new().name(name.to_owned()).spawn_scoped(scope, guarded);
-    // `DriverError` has no variant for this; the node reports it like a panic.
+    // `DriverError` has no variant for a thread that cannot start, so unwind, and the node reports it like a panic.
     spawned.unwrap_or_else(|error| resume_unwind(Box::new(format!("cannot start a thread: {error}; {REMEDY}"))))
 }
 

@@ -117,7 +117,8 @@ impl ViewWriter {
     fn arrival(&self, state: &ChainState, peer_heights: &PeerHeights) -> Arrival {
         let at = Instant::now();
         let signers = &state.signers.validators;
-        // A validator that is a quorum by itself may have no peers to compare with.
+        // A validator that is a quorum by itself may have no peers whose heights could date the block. But no block is
+        // decided without it, so unless peers had the block already, it was made just now.
         let is_own = is_own_quorum(signers, self.view.validator) && peer_heights.height() < Some(state.height);
         Arrival { at, made_after: if is_own { Some(at) } else { peer_heights.none_ahead_at() }, is_since_start: true }
     }
@@ -156,7 +157,8 @@ impl ViewWriter {
     /// Queues an event that queries already show.
     fn queue(&mut self, event: ViewEvent) {
         self.unsent_events.push(event);
-        // The turns of a node that catches up have more events than subscribers may lag behind.
+        // A node that catches up produces more events in one go than the subscribers' channel holds. Send them in
+        // portions, so that subscribers can keep up instead of losing events.
         if self.unsent_events.len() >= EVENT_BATCH_MAX {
             self.announce();
         }
@@ -170,11 +172,13 @@ impl ViewWriter {
     pub(super) fn tell_soon(&mut self, now: Time, event: Event) {
         match event {
             Event::Status { txid, status, at } => {
-                // Once the ledger has a payment, it must look neither undecided nor evicted (P-9).
+                // The statuses from a large block are applied in portions, so that they do not delay new payments. Some
+                // cannot wait: a payment that is in the ledger must not still show as undecided or as evicted (P-9).
                 let is_urgent = match status {
                     Status::Final(Path::Block(_)) if self.view.pool.contains_key(&txid) => true,
                     Status::Final(Path::Block(_)) | Status::Committed(_) => self.view.outcomes.contains_key(&txid),
-                    _ => true, // not caused by a block
+                    // No block causes the other statuses, so they never come in bulk.
+                    _ => true,
                 };
                 let report = (txid, status, self.date(now.max(at)));
                 let report = if is_urgent { Some(report) } else { self.settled.pass(report) };
@@ -220,7 +224,8 @@ impl ViewWriter {
                 self.queue(ViewEvent::FinalityLost);
             }
             Event::Signing(signing) => self.signing(&signing),
-            Event::Fork(_) => {} // the driver has stopped
+            // The publisher stops the node on a fork before it passes on any event.
+            Event::Fork(_) => {}
             Event::Round { height, round } => tracing::debug!(target: LOG_TARGET, %height, %round, "round"),
         }
     }
@@ -231,7 +236,8 @@ impl ViewWriter {
         let genesis = &self.view.genesis;
         let is_stale = self.view.tip_age().millis() > tip_age_ms_max(genesis.params.block_interval_ms);
         match (outlook.reason(), signing) {
-            // The next event enables signing.
+            // This validator needs no peer's answer before it signs, and the next event will enable signing. A line
+            // that says "not enabled yet" would only mislead.
             _ if outlook.needs_no_answer() && (!is_stale || genesis.network == NetworkKind::Devnet) => {}
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")
@@ -265,7 +271,8 @@ impl ViewWriter {
     /// node first, or overtake the parent's on their way to the disk (D-1). A sum of final money would
     /// then have both the payment's outputs and the inputs of its parent.
     fn status(&mut self, report: Report) {
-        // Few payments have waiting children, so the list rarely needs memory.
+        // A work list: deciding a payment releases its waiting children. Few payments have any, so `first` is kept
+        // outside the `Vec`, which then rarely allocates.
         let mut first = Some(report);
         let mut due = Vec::new();
         while let Some((txid, status, at)) = first.take().or_else(|| due.pop()) {
@@ -293,8 +300,8 @@ impl ViewWriter {
     }
 
     fn apply(&mut self, (txid, status, at): Report) {
-        // A block can finalize and commit a transaction at once, even one that was never in the
-        // pool.
+        // A block can report a transaction as final and then as committed, even one that was never in the pool. No pool
+        // entry then carries the time and path of its finality to the second report, so `just_final` does.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
         let entry = self.view.pool.get_mut(&txid);
         let known = entry.as_ref().map(|entry| entry.outcome()).or(just_final);
@@ -335,7 +342,8 @@ impl ViewWriter {
     fn finish(&mut self, txid: Txid, outcome: Outcome) -> bool {
         let is_expired = matches!(outcome.status, Status::Rejected(RejectReason::Expired));
         match self.view.outcomes.entry(txid) {
-            // A late copy of a rejected payment waits in vain for its parent. The first reason stays.
+            // A copy that arrives after its payment was rejected may wait for an unknown parent, and then expire. Keep
+            // the first outcome, which has the real reason.
             Entry::Occupied(_) if is_expired => return false,
             Entry::Occupied(mut earlier) => *earlier.get_mut() = outcome,
             Entry::Vacant(place) => {

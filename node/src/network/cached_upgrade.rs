@@ -118,7 +118,7 @@ impl<H: ConnectionHandler<InboundOpenInfo: Clone>> ConnectionHandler for Caching
         &mut self,
         event: ConnectionEvent<'_, Self::InboundProtocol, H::OutboundProtocol, H::InboundOpenInfo, H::OutboundOpenInfo>,
     ) {
-        // Only the type of the upgrade differs.
+        // The inner handler's event type differs from ours in a type parameter, so each variant must be rebuilt.
         let event = match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, info }) => {
                 ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, info })
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn an_upgrade_serves_many_polls_but_only_one_stream_and_does_not_outlive_an_event() {
         let mut handler = CachingHandler::new(dummy::ConnectionHandler);
-        // The weak pointer keeps the allocation, so that a new upgrade cannot get the same address.
+        // Upgrades are compared by address. A weak pointer keeps the allocation, so a new upgrade cannot reuse it.
         let poll = |handler: &CachingHandler<_>| Arc::downgrade(&handler.listen_protocol().upgrade().0);
         let first = poll(&handler);
         assert!(poll(&handler).ptr_eq(&first));

@@ -69,7 +69,7 @@ impl NetworkConfig {
             validators: Arc::default(),
             relay_needs: Arc::default(),
             peer_rules: Arc::default(),
-            // The sender is dropped, so the value never changes.
+            // Networking is always enabled by default: the sender is dropped, so the value stays `true`.
             active: watch::channel(true).1,
             peers: Arc::default(),
             bootstrap_state: Arc::default(),

@@ -67,7 +67,8 @@ impl DialBacks {
     }
 
     pub(super) fn start(&mut self, peer: PeerId, addresses: &[Multiaddr]) {
-        // Strangers cause these sockets, and must not use up the files that the databases need.
+        // Any inbound peer can cause a dial-back, and must not use up the file descriptors that the databases need. So
+        // when few are left, dial no address, which counts as "not reached".
         let addresses = if Visitor::Peer.has_capacity() { addresses } else { &[] };
         self.running.spawn(self.prober.dial(peer, addresses).map(move |connection| (peer, connection.is_some())));
     }

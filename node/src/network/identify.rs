@@ -26,7 +26,7 @@ impl Identify {
         let settings = identify::Config::new(network_name(&config.genesis_hash), config.keypair.public())
             .with_agent_version(config.agent.clone())
             .with_push_listen_addr_updates(true)
-            // The address book keeps the addresses of peers.
+            // Turn off identify's cache of peers' addresses, since our own address book keeps them.
             .with_cache_size(0);
         Self { inner: identify::Behaviour::new(settings), addresses: Vec::new(), listener_id: ListenerId::next() }
     }

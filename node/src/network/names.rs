@@ -55,7 +55,7 @@ pub(super) fn is_relay_topic(topic: &TopicHash) -> bool {
 /// Returns the name of a stream protocol of this network (N-1).
 fn stream_protocol(genesis: &GenesisHash, name: &str) -> StreamProtocol {
     let full = format!("{}/{name}", network_name(genesis));
-    // This cannot fail: a name only has to start with a slash.
+    // The fallback is never used: libp2p only demands a leading slash, which the network name has.
     StreamProtocol::try_from_owned(full).unwrap_or(StreamProtocol::new("/timecoin/unnamed"))
 }
 
@@ -75,7 +75,6 @@ mod tests {
 
     #[test]
     fn names_carry_version_and_genesis_hash() {
-        // Names contain the version and the genesis hash (N-1).
         let genesis = GenesisHash([0xab; 32]);
         let hex = "ab".repeat(32);
         assert_eq!(topic_name(&genesis, Topic::Blocks).hash().as_str(), format!("/timecoin/3/{hex}/blocks"));

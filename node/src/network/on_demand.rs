@@ -65,7 +65,8 @@ impl<T> OnDemand<T> {
         let waker = Waker::from(Arc::clone(&self.alarm));
         let outcome = poll(&mut self.inner, &mut Context::from_waker(&waker));
         if outcome.is_ready() {
-            self.change(); // more may be waiting
+            // After `Ready`, no waker is registered and more events may wait, so poll the value next time too.
+            self.change();
         }
         outcome
     }
@@ -148,7 +149,8 @@ impl<H: ConnectionHandler> ConnectionHandler for OnDemand<H> {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Self::OutboundProtocol, Self::OutboundOpenInfo, Self::ToBehaviour>> {
-        // The relay client passes on one new circuit per poll, and asks for a wake-up only in the next poll.
+        // Poll twice. libp2p's relay client can return `Pending` after passing on a new circuit without registering a
+        // waker, which it does only in the next poll. With a single poll, further circuits would stall.
         self.poll_with(cx, |handler, cx| match handler.poll(cx) {
             Poll::Pending => handler.poll(cx),
             event @ Poll::Ready(_) => event,
@@ -181,7 +183,7 @@ mod tests {
     fn a_value_is_polled_after_a_wake_a_change_an_event_or_a_move_to_another_task() {
         let (sender, receiver) = unbounded();
         let mut value = OnDemand::new((0, receiver));
-        // Returns the outcome, and the number of polls that have reached the value.
+        // This closure returns the outcome of a poll, and the number of polls that have reached the wrapped value.
         let poll = |value: &mut OnDemand<(u32, futures::channel::mpsc::UnboundedReceiver<u8>)>, task: &Waker| {
             let outcome = value.poll_with(&Context::from_waker(task), |(polls, receiver), cx| {
                 *polls += 1;

@@ -77,6 +77,6 @@ async fn leave(swarm: &mut Swarm<Behaviour>) {
             swarm.select_next_some().await;
         }
     };
-    // Do not wait long for unresponsive peers.
+    // An unresponsive peer may never confirm the close, and must not hold up the shutdown.
     let _ = tokio::time::timeout(LEAVE_TIMEOUT, closed).await;
 }

@@ -28,7 +28,8 @@ pub(crate) async fn keep_within(view: Arc<View>, retention: Option<Retention>, s
     let mut subscription = view.subscribe_blocks();
     let prune = move |view: &View| match retention.map(|limit| view.snapshots.prune_within(limit, view.chain.dir())) {
         Some(Ok(())) => tracing::debug!(first = %view.chain.first_block(), "old blocks were removed"),
-        Some(Err(_)) if view.snapshots.stopped.load(Ordering::Relaxed) => {} // the stop has ended all writes
+        // The node is shutting down, which aborts all writes, so this error deserves no warning.
+        Some(Err(_)) if view.snapshots.stopped.load(Ordering::Relaxed) => {}
         Some(Err(error)) => tracing::warn!(%error, "old blocks were not removed"),
         None => {}
     };
@@ -57,14 +58,15 @@ pub(crate) async fn keep_within(view: Arc<View>, retention: Option<Retention>, s
             }
         };
         let snapshot = match item {
-            // No peer fetches a snapshot from a node that is catching up.
+            // Skip the snapshot while this node is catching up: it would be outdated, and no peer would fetch it.
             Ok(ViewEvent::Block(block, delta))
                 if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start) =>
             {
                 view.synced.load(Ordering::Relaxed).then_some(delta.state.height)
             }
             Ok(_) => continue,
-            Err(RecvError::Lagged(_)) => None, // a due block may be among the missed ones
+            // Events were missed, perhaps that of a block at which pruning was due, so prune anyway.
+            Err(RecvError::Lagged(_)) => None,
             Err(RecvError::Closed) => return,
         };
         if snapshot.is_some() || retention.is_some() {
@@ -94,7 +96,8 @@ fn write_snapshot(view: &View, height: Height) {
     match view.snapshots.keep(height) {
         Ok(()) => tracing::debug!(%height, "wrote a snapshot"),
         Err(SnapshotError::Stopped) => {}
-        // The checkpoint passes a block while this thread prunes, or while the node fetches the last ones.
+        // The ledger can be read only as of recent blocks. It may have moved past `height` while this thread was
+        // pruning, or while the node was fetching many blocks. That is no fault, so do not warn.
         Err(SnapshotError::NoBlock) => {
             tracing::info!(%height, "skipped a snapshot, since the ledger has passed its block")
         }
@@ -120,7 +123,8 @@ async fn in_background(view: &Arc<View>, work: impl FnOnce(&View) + Send + 'stat
     let work = move || {
         lower_priority(BEHIND_CONSENSUS);
         work(&view);
-        drop(view); // shutdown waits until all files are released
+        // Drop the view first: it holds the database files open, and shutdown waits for their release.
+        drop(view);
         let _ = done.send(());
     };
     match std::thread::Builder::new().name("snapshot".to_owned()).spawn(work) {

@@ -69,8 +69,8 @@ use timecoin_protocol::wire::RequestKind;
 pub(crate) fn supersedes(view: &View, lag: Lag, kind: RequestKind) -> bool {
     match kind {
         RequestKind::Blocks => view.prefers_snapshot.load(Ordering::Relaxed) && lag.is_far_behind,
-        // Missing parents are in the missing blocks. A validator asks anyway: it needs proposed
-        // transactions, and peers may lie about being ahead.
+        // A node that is behind need not request missing transactions, since they are in the blocks that it will fetch.
+        // A validator asks anyway: it needs the transactions of proposals, and peers may lie about being ahead.
         RequestKind::Transactions => view.validator.is_none() && !lag.is_synced,
         _ => false,
     }

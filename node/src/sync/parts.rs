@@ -80,9 +80,10 @@ impl<'a, T> Share<'a, T> {
 
     /// Returns the part and the piece to request next, `elapsed` after the first request.
     pub(super) fn next_piece(&mut self, elapsed: Duration) -> Option<(u8, u32)> {
-        // Another peer may have finished a part, which ends a copy that would never end by itself.
+        // Drop parts that another peer has finished, or a dishonest peer could send pieces of one forever.
         self.open.retain(|part, _| lock(&self.missing.parts).contains_key(part));
-        // Pieces cannot be checked until their part is complete. So a peer that has sent many must finish a part.
+        // Pieces cannot be checked until their part is complete. To bound the unchecked data, a peer that has sent many
+        // pieces is asked only for more of its longest part, until it has finished that.
         let has_room = self.open.values().map(|open| open.received).sum::<u32>() < SNAPSHOT_PIECES_MAX;
         let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part(elapsed))?;
         let open = self.open.entry(number).or_insert(OpenPart { pieces: None, received: 0, next: 0 });
@@ -100,8 +101,8 @@ impl<'a, T> Share<'a, T> {
     /// so we guess three times what has arrived. The outputs of a large genesis are all in one part.
     fn longest_part(&self, elapsed: Duration) -> Option<u8> {
         let (number, open) = self.open.iter().max_by_key(|(_, open)| open.received)?;
-        // Pieces in flight share the line and end together, which must happen well before the download counts as silent.
-        // The window cannot see to that: after the answers for small parts, it takes all pieces for small.
+        // Pieces in flight share the link, so they all arrive late. Request only as many as arrive well before the
+        // download times out. The pipeline's window cannot ensure that, since small parts make it expect small pieces.
         let in_flight = open.next.saturating_sub(open.received);
         let piece_time = elapsed.checked_div(open.received)?;
         let ends_in_time =

@@ -55,7 +55,8 @@ impl PeerHeights {
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
         let alone = is_own_quorum(&state.validators, view.validator);
         let is_caught_up = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
-        // A vote history that is ahead proves that later blocks exist (D-16).
+        // If this validator's own journal is newer than its chain (`awaited_tip` is set), later blocks exist whatever
+        // the peers claim, so the node is not in sync (D-16).
         let is_synced = is_caught_up
             && view.catch_up.awaited_tip.load(Ordering::Relaxed) == 0
             && view.catch_up.hold.load().is_none();
@@ -87,7 +88,7 @@ impl PeerHeights {
         if tip <= own && self.height() <= Some(own) {
             self.none_ahead_at = Some(now);
         } else if tip > own && is_first {
-            // The earlier peers may all have been behind.
+            // A new peer is ahead of us. The earlier peers may all have been behind too, so forget that none was ahead.
             self.none_ahead_at = None;
         }
     }

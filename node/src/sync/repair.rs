@@ -74,7 +74,7 @@ impl BlockRepairer {
     }
 
     fn report(&self, repaired: &Heights) {
-        // Pruning, too, takes blocks off the list.
+        // A block also leaves the list of damaged ones when it is pruned. Count only those that are still stored.
         let repaired = repaired.within(&self.directory.view().chain.kept());
         if !repaired.is_empty() {
             self.directory.view().catch_up.repaired_blocks.add(repaired.len());

@@ -51,7 +51,8 @@ impl SnapshotRequests {
         if self.commands.try_send(command).is_err() {
             self.failed(id);
         }
-        // The network would wait much longer for a peer that keeps its least rate (N-14).
+        // The network layer keeps a request alive for up to half an hour while its answer trickles in (N-14). A slow
+        // peer must not hold up a download that long, so use a shorter timeout.
         timeout(Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX), answer).await.ok()?.ok()
     }
 

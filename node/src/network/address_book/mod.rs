@@ -301,7 +301,8 @@ impl AddressBook {
         let setback = *known.setback.insert(Setback::refusal(known.short_stays, now, chance));
         known.next_dial = None;
         known.is_wanted = false;
-        // Another peer behind the same name may have a place.
+        // A bootstrap address without a peer id, such as a DNS name, may lead to other peers that have a free slot. So
+        // a node that lacks peers detaches it from this peer, and dials it anew.
         let released = known.given.extract_if(.., |given| is_needy && given.is_anonymous).collect();
         self.schedule_names(released, 0, Some(setback.soon));
     }
@@ -317,7 +318,8 @@ impl AddressBook {
         let next_dial = Some(known.setback.insert(Setback::failure(failures, now, chance)).soon);
         known.next_dial = next_dial;
         self.next = earlier(self.next, next_dial);
-        // A name such as `/dnsaddr` may list other peers by now, so it no longer stands for this one.
+        // A bootstrap address without a peer id, such as a `/dnsaddr` name, may lead to other peers by now. So detach
+        // it from the peer that has failed; it is dialled anew below.
         let is_peer = matches!(target, Target::Peer(_));
         let released: Vec<Given> = known.given.extract_if(.., |given| is_peer && given.is_anonymous).collect();
         let has_no_address = !released.is_empty() && known.learned.is_empty();
@@ -325,7 +327,9 @@ impl AddressBook {
         if (has_no_address && !known.is_bootstrap()) || (is_given_up && known.weight == 0) {
             self.known.remove(target);
         } else if is_given_up {
-            known.is_wanted = false; // it stays a candidate, since a validator announces itself only through peers
+            // Stop redialling this validator's node, but keep its address. Announcements arrive only through peers, so
+            // a node that loses all of them could not learn the address again.
+            known.is_wanted = false;
         }
         self.schedule_names(released, failures, next_dial);
     }
@@ -384,7 +388,8 @@ impl AddressBook {
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
-        // The peer may yet turn out to be of another network. Without the failures, it would be redialled at once.
+        // Keep the address's failure count: the peer may yet turn out to be of another network, and the address would
+        // then be redialled without any backoff.
         entry.failures = entry.failures.max(known.failures);
         known.given.into_iter().for_each(|given| entry.give(given));
     }

@@ -122,14 +122,15 @@ impl LocalAddresses {
 
     /// Notes that a peer at `remote` sees this node at `observed`.
     pub(in crate::network) fn observe(&mut self, peer: PeerId, remote: &Multiaddr, observed: &Multiaddr) {
-        // Through a circuit, the peer sees the relay.
+        // A peer that is connected through a circuit observes the relay's address, not ours.
         let Some(observed) = ip(observed).filter(|_| !is_circuit(observed)) else { return };
         if is_public(observed) {
             self.is_on_internet = true;
             self.reports.insert(peer, Report { witness: subnet(remote), observed });
             self.confirm();
         } else if let Some(range) = private_range(observed).filter(|_| !ip(remote).is_some_and(is_public)) {
-            // Both ends are private. A container engine's gateway, which hides public peers, is not such a peer.
+            // Both ends are private, so this node shares a private network with peers, and may dial addresses in it. A
+            // container engine's gateway makes public peers look private too, but those observe a public address.
             self.ranges.insert(range);
             self.ranges.extend(ip(remote).and_then(private_range));
         }
@@ -233,7 +234,8 @@ impl LocalAddresses {
     /// Returns whether a newcomer believes a bootstrap address from the peer at `source` (N-44).
     pub(crate) fn believes_bootstrap(source: &Multiaddr, address: &Multiaddr) -> bool {
         let Some(peer) = split_peer(address.clone()).1 else { return false };
-        // A source with a name may be anywhere.
+        // A source that is given by a DNS name may be anywhere. So assume the public internet, where private addresses
+        // are believed only if the source is in the same range.
         let newcomer = Self { is_on_internet: true, ..Self::new(&[], std::slice::from_ref(source)) };
         !newcomer.believed(peer, vec![address.clone()], Some(source)).is_empty()
     }

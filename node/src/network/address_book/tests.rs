@@ -13,7 +13,6 @@ fn later(now: Instant, ms: u64) -> Instant {
 
 #[test]
 fn bootstrap_peers_are_dialled_at_once_and_one_dial_has_all_their_addresses() {
-    // The dialling schedule (N-18).
     let (peer, now) = (PeerId::random(), Instant::now());
     let mut addresses = bootstrap(peer);
     addresses.push(format!("/ip4/127.0.0.1/udp/4000/quic-v1/p2p/{peer}").parse().unwrap());
@@ -32,7 +31,6 @@ fn a_node_does_not_dial_itself() {
 
 #[test]
 fn a_lost_peer_is_dialled_again_within_a_fraction_of_a_second() {
-    // The dialling schedule (N-18).
     let (peer, now) = (PeerId::random(), Instant::now());
     let mut book = AddressBook::new(&[], PeerId::random(), now);
     book.connected(peer, vec!["/ip4/127.0.0.1/tcp/4000".parse().unwrap()]);
@@ -58,7 +56,6 @@ fn a_node_that_takes_part_again_may_dial_everybody_it_knew_at_once() {
 
 #[test]
 fn pauses_grow_up_to_a_limit() {
-    // The redial delay doubles up to a limit (N-18).
     assert_eq!(pause(0, 0.5), Duration::from_millis(REDIAL_FIRST_MS));
     assert_eq!(pause(3, 0.5), Duration::from_millis(8 * REDIAL_FIRST_MS));
     assert_eq!(pause(u32::MAX, 0.5), Duration::from_millis(REDIAL_MAX_MS));
@@ -67,7 +64,6 @@ fn pauses_grow_up_to_a_limit() {
 
 #[test]
 fn a_bootstrap_peer_is_never_given_up_and_another_one_is() {
-    // Only bootstrap peers are redialled forever (N-18).
     let (peer, other, mut now) = (PeerId::random(), PeerId::random(), Instant::now());
     let mut book = AddressBook::new(&bootstrap(peer), PeerId::random(), now);
     book.connected(other, vec!["/ip4/127.0.0.1/tcp/4001".parse().unwrap()]);

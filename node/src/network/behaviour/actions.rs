@@ -40,7 +40,7 @@ impl Behaviour {
                     manager.peers.entry(peer).and_modify(|peer| peer.told = None);
                 }
             }
-            // Gossip repeats an announcement that is lost here.
+            // A failed send needs no retry: a validator also repeats its announcement through gossip.
             Action::Greet(peer) => _ = gossip.greetings.own().map(|note| send(peer, note)),
             Action::SendAnnouncements(peer) => _ = send(peer, gossip.greetings.stored()),
             Action::Report(event) => self.report(event),

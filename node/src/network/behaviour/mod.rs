@@ -201,7 +201,8 @@ impl Behaviour {
             self.on_command(command);
             handled += 1;
             if handled == NETWORK_BURST_MAX {
-                cx.waker().wake_by_ref(); // more may be waiting
+                // Yield, so that commands cannot starve the protocols, and get polled again for the rest.
+                cx.waker().wake_by_ref();
                 break;
             }
         }
@@ -282,7 +283,7 @@ impl Behaviour {
                 .is_some_and(|it| it.budgets.allow(RequestKind::Snapshot, 0, false, now)) =>
             {
                 let piece = Piece::at(request, &self.description);
-                // The newcomer may have gone.
+                // Sending fails only if the requester has gone, which needs no handling.
                 let _ = self.protocols.background.change().descriptions.send_response(channel, piece);
             }
             BackgroundProtocolsEvent::Kademlia(Found(peer, addresses)) => manager.on_found(peer, addresses, now),
@@ -405,7 +406,8 @@ impl NetworkBehaviour for Behaviour {
         if let FromSwarm::ListenerClosed(closed) = event
             && self.circuits.owns(closed.listener_id)
         {
-            // The relay client is not told: it would panic on an acceptance that is still under way.
+            // The listener of a relay reservation has closed. Do not pass that on to libp2p's relay client: it would
+            // forget the reservation, and then panic if the relay's acceptance is still under way.
             return self.circuits.on_listener_closed(closed.listener_id, now);
         }
         self.protocols.on_swarm_event(event);
@@ -428,7 +430,7 @@ impl NetworkBehaviour for Behaviour {
                 self.report(Event::Listening(new.addr.clone()));
             }
             FromSwarm::ExpiredListenAddr(expired) => self.manager.book.own.expire(expired.addr),
-            // Before a node is attached, its start reports the error.
+            // There is no sink while the node starts. The startup code then reports a failed listener itself.
             FromSwarm::ListenerClosed(closed) if self.sink.is_some() => {
                 tracing::error!(reason = ?closed.reason, "no longer listening");
             }
@@ -449,7 +451,7 @@ impl NetworkBehaviour for Behaviour {
             }
             match self.protocols.poll(cx) {
                 Poll::Ready(ToSwarm::GenerateEvent(event)) => self.on_protocol_event(event),
-                // The function is for events, and so is not called.
+                // `map_out` only converts the type. Its closure never runs, since events are handled above.
                 Poll::Ready(action) => return Poll::Ready(action.map_out(|_| Notice::Stopped)),
                 Poll::Pending if self.poll_timer(cx) => {}
                 Poll::Pending => return Poll::Pending,

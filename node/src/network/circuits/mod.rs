@@ -68,7 +68,8 @@ impl Circuits {
                 manager.book.own.circuits = self.reservations.circuits();
                 manager.publish_local_addresses();
             }
-            // Reservations last a year. With short ones, a relay could fill the swarm's list of addresses.
+            // Honest relays grant reservations for a year, so a renewal means that this one grants short ones. Each
+            // renewal can add to the swarm's list of our addresses, which the relay could so grow without bound.
             client::Event::ReservationReqAccepted { relay_peer_id, .. } => manager.drop_peer(relay_peer_id),
             _ => {}
         }
@@ -129,7 +130,8 @@ impl Circuits {
     /// Probes each guest periodically, and when its addresses change (N-40).
     fn probe_guests(&mut self, manager: &PeerManager, now: Instant) {
         for (peer, guest) in self.guests.iter_mut().filter(|(peer, _)| manager.is_validator(peer)) {
-            // An address from the genesis file may work while the announced ones do not.
+            // Probe only the addresses that the validator lists in identify. Our address book may also have a working
+            // one from the genesis file, which would hide from the validator that its announced ones are wrong.
             let mut addresses = manager.peers.get(peer).map(|known| known.listed.clone()).unwrap_or_default();
             addresses.retain(|address| manager.book.own.is_for_all(address));
             let is_due = now >= guest.next_probe || addresses != guest.probed;

@@ -32,13 +32,15 @@ impl Probes {
         let dial = self.prober.dial(peer, addresses);
         let probes = async move {
             let Some(mut connection) = dial.await else { return };
-            // The other side needs the end of the handshake, and then hangs up.
+            // The validator notices the probe only when its side of the handshake ends. So keep the connection running
+            // until the validator hangs up.
             while poll_fn(|cx| connection.poll_inbound_unpin(cx)).await.is_ok() {}
         };
         let probe = async move {
             let end = tokio::time::Instant::now() + Duration::from_millis(CONNECT_TIMEOUT_MS);
             let _ = tokio::time::timeout_at(end, probes).await;
-            tokio::time::sleep_until(end).await; // a peer cannot order probes any faster
+            // Stay in `running` until the timeout, so that a peer cannot trigger rapid probes with new addresses.
+            tokio::time::sleep_until(end).await;
         };
         self.running.insert(peer, tokio::spawn(probe));
         true

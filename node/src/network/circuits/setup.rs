@@ -36,14 +36,16 @@ pub(super) fn server(config: &NetworkConfig, is_enabled: bool) -> Behaviour {
         max_circuits: CIRCUITS_MAX,
         max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
         max_circuit_duration: LIFETIME,
-        max_circuit_bytes: 0, // no limit
+        max_circuit_bytes: 0, // libp2p takes 0 as no limit
         circuit_src_rate_limiters: only_validators(),
     };
     let own = config.keypair.public().to_peer_id();
     let mut server = Behaviour::new(own, settings.circuit_src_per_peer(REQUESTS_BURST, REQUEST_INTERVAL));
-    // A later change would make libp2p panic in each connection that is itself a circuit.
+    // Fix the status before there are connections. libp2p sends a later change to the handlers of all connections, and
+    // panics in those that are themselves circuits.
     server.set_status(Some(if is_enabled { Status::Enable } else { Status::Disable }));
-    // A reservation must name an address. Validators take the real one from identify.
+    // libp2p's clients reject a reservation that names no address of the relay, so supply a placeholder. Validators
+    // ignore it, and use the address at which they know the relay.
     let addr = &Multiaddr::from(Protocol::P2p(own));
     server.on_swarm_event(FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr }));
     server

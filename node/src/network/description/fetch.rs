@@ -57,9 +57,10 @@ impl FetchError {
 impl From<DialError> for FetchError {
     fn from(error: DialError) -> Self {
         let reason = dial_errors::reasons(&error, &[]).pop().map_or_else(|| error.to_string(), |(_, reason)| reason);
-        // A QUIC peer chooses the text with which it closes.
+        // The reason is shown to the user, and may quote text that a QUIC peer chose when it closed. So strip control
+        // characters and the like.
         let reason = reason.replace(|letter: char| !letter.is_ascii_graphic(), " ");
-        // Other errors may quote a host name, in which the same words mean nothing.
+        // Match whole words only: other errors may quote a host name that happens to contain "reset" or "closed".
         let words = format!(" {} ", reason.to_lowercase().trim_end_matches('.'));
         let is_refusal = REFUSALS.iter().any(|refusal| words.contains(&format!(" {refusal} ")));
         if is_refusal { Self::Refused(reason) } else { Self::Unreachable(reason) }
@@ -85,13 +86,15 @@ pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, O
 async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
-    // `Source` limits the time. A request that libp2p has given up is only sent again.
+    // libp2p's timeout can be generous, since a request that hits it is only sent again. The limits that end the fetch
+    // are `piece_time` and `whole_time` below.
     let config = Config::default().with_request_timeout(Duration::from_millis(DESCRIPTION_MS_MAX));
     let behaviour = Descriptions::new([(DESCRIPTION, ProtocolSupport::Outbound)], config);
     let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), transport::lazy_swarm_config());
     let dialled_at = Instant::now();
     let peer = connect(&mut swarm, address).await?;
-    // A handshake takes about two round trips, and a new TCP connection three for the first piece.
+    // Allow a distant peer more time, with the handshake's duration as the measure. A handshake takes about two round
+    // trips, and the first piece about three on a new TCP connection.
     let handshake = dialled_at.elapsed().min(Duration::from_millis(CONNECT_TIMEOUT_MS));
     let piece_time = Duration::from_millis(DESCRIPTION_PIECE_MS_MAX) + 2 * handshake;
     let whole_time = Duration::from_millis(DESCRIPTION_MS_MAX) + 10 * handshake;

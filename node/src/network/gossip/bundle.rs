@@ -30,7 +30,7 @@ impl Bundle {
         if self.is_empty() {
             return None;
         }
-        // A list is encoded as its length and its elements (W-1), which are already encoded.
+        // The votes are already encoded, so encode their list by hand: a length of up to nine bytes, then each (W-1).
         let mut message = Vec::with_capacity(self.bytes.saturating_add(9));
         append(&(self.votes.len() as u64), &mut message);
         self.votes.drain(..).for_each(|vote| message.extend(vote));

@@ -103,7 +103,7 @@ impl Gossip {
             _ => publish_to(gossipsub, &name, bytes, is_recipient),
         };
         match published {
-            // The network has it already: another node published the same content.
+            // `Duplicate` is no failure: gossipsub has seen the same content recently, so the network has it already.
             Ok(_) | Err(PublishError::Duplicate) => {}
             Err(error) => {
                 tracing::debug!(?topic, %error, "no peer received the message");
@@ -156,7 +156,8 @@ impl Gossip {
     fn forward_payments(&self, main: &mut Gossipsub, manager: &PeerManager, message: &Waiting) {
         let validators = manager.validators.load();
         let from = &message.1;
-        // Peers outside the mesh count too, since an ignored message is not advertised to them.
+        // If the sender has sent the payments to all our peers itself, forwarding would only add duplicates. Check
+        // peers outside the mesh too, since gossipsub does not even advertise a message that we ignore.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
         if is_delivered && !manager.needs_relays() {
             return report_verdict(main, message, Verdict::Ignore);
@@ -179,7 +180,7 @@ impl Gossip {
             on_peer_event(manager, &event);
             return None;
         };
-        // Other topics are not subscribed to.
+        // This always finds the topic, since gossipsub delivers only those to which this node has subscribed.
         let &(_, topic) = self.topics.iter().find(|(name, _)| *name == message.topic)?;
         self.handles.gossip_bytes.count_new(topic, message.data.len());
         let now = Instant::now();
@@ -208,7 +209,8 @@ impl Gossip {
     fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
         let validators = manager.validators.load();
         let connected = validators.iter().filter(|peer| manager.peers.contains_key(peer));
-        // A node that misses a validator does not know whether that one sends directly.
+        // A node that needs relays is not connected to every validator, and so cannot tell whether the proposer sends
+        // its proposals to all peers directly. It must then forward them, as must a node with subscribers.
         !manager.needs_relays()
             && manager.subscribers.count() == 0
             && validators.contains(from)
@@ -258,7 +260,8 @@ impl Gossip {
     ) -> Option<Event> {
         votes.report_message_validation_result(id, &peer, MessageAcceptance::Ignore);
         if !manager.peers.contains_key(&peer) {
-            return None; // no state may outlive the peer
+            // The peer has gone already. Handling its message could create state for it that nothing would remove.
+            return None;
         }
         let are_relayed = is_relay_topic(&topic);
         let bytes = if are_relayed {
@@ -291,7 +294,8 @@ impl Gossip {
         let unpacked = self.short_votes.unpack(&manager.validators.load(), peer, message, now);
         match unpacked {
             Unpacked::Bundle(bundle) => return Some(bundle),
-            // If the reply is lost, so are the votes, which the engine then requests (F-6).
+            // The reply requests or resends a full bundle. A failed send needs no retry, since the engine requests
+            // votes that it misses (F-6).
             Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
             Unpacked::OverQuota => {
                 self.counters.gossip_dropped.inc();
@@ -330,7 +334,7 @@ fn on_note(manager: &mut PeerManager, peer: PeerId, note: Note) {
 fn on_peer_event(manager: &mut PeerManager, event: &gossipsub::Event) {
     match event {
         gossipsub::Event::Subscribed { peer_id, .. } => manager.on_subscribed(*peer_id, Instant::now()),
-        // No penalty here: the main gossipsub lowers the score itself, and the one for votes has no scores.
+        // We add no penalty: the main gossipsub lowers a slow peer's score itself, and that for votes has no scores.
         gossipsub::Event::SlowPeer { peer_id, .. } => {
             tracing::debug!(peer = %peer_id, "a peer reads too slowly and loses gossip");
         }

@@ -108,10 +108,10 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
     let mut config = ConfigBuilder::default();
     if channel == Channel::Votes {
         config.protocol_id_prefix(votes_protocol_prefix(&network_name(genesis))).message_id_fn(fresh_ids());
-        // No mesh and no IHAVE messages: `publish_to` chooses the recipients.
+        // Votes travel one hop, to recipients that `publish_to` chooses. So turn off the mesh and the IHAVE messages.
         config.mesh_outbound_min(0).mesh_n_low(0).mesh_n(0).mesh_n_high(0).gossip_lazy(0);
         config.idontwant_message_size_threshold(usize::MAX).connection_handler_queue_len(VOTES_UNREAD_MAX);
-        // Vote messages are never requested again or received twice.
+        // Vote messages have unique ids and are never requested by id, so gossipsub's caches can be minimal.
         config
             .heartbeat_interval(VOTES_HEARTBEAT)
             .history_length(1)
@@ -121,8 +121,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
         // Each node keeps 6 to 12 peers in its mesh, and adds peers only below 6. So only networks of
         // up to seven nodes are sure to be fully meshed; a hundred are two or three hops apart.
         config.mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
-        // Advertise to six peers outside the mesh instead of a quarter: with 256 peers, the id
-        // lists would outweigh the messages. Lost messages can be requested (N-13).
+        // Send IHAVE to six peers outside the mesh, instead of gossipsub's default of a quarter of all. With 256 peers,
+        // the lists of ids would outweigh the messages. A node requests what it misses (N-13).
         config.gossip_lazy(6).message_id_fn(message_id).idontwant_message_size_threshold(4 * 1024);
         config
             .heartbeat_interval(HEARTBEAT)
@@ -170,9 +170,10 @@ fn score(topics: &[TopicHash]) -> PeerScoreParams {
         topics: topics.iter().map(|topic| (topic.clone(), topic_score())).collect(),
         topic_score_cap: TOPIC_SCORE_MAX,
         app_specific_weight: 1.0,
-        // Whole test networks live behind one address.
+        // Do not penalize peers that share an IP address, since all nodes of a test network often do.
         ip_colocation_factor_weight: 0.0,
-        // Busy honest peers break some promises too, so tolerate a few.
+        // gossipsub penalizes a peer that advertises a message and does not deliver it in time. Honest peers do that
+        // too when they are busy, so tolerate a few.
         behaviour_penalty_weight: -0.5,
         behaviour_penalty_threshold: 20.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(10)),
@@ -260,7 +261,6 @@ mod tests {
 
     #[test]
     fn a_message_id_is_20_bytes_of_the_hash_of_topic_zero_and_content() {
-        // The id is a hash of topic and content (N-12).
         let hash = timecoin_protocol::hash::hash_bytes(Domain::MessageId, b"topic\0content");
         assert_eq!(message_id(&message("topic", b"content")).0, hash[..20]);
     }
@@ -286,7 +286,6 @@ mod tests {
 
     #[test]
     fn a_rejected_message_weighs_and_a_quiet_or_crowded_address_does_not() {
-        // Invalid messages lower the score; silence does not (N-15).
         let topic = topic_score();
         assert!(topic.invalid_message_deliveries_weight < 0.0);
         assert!(topic.mesh_message_deliveries_weight == 0.0 && topic.mesh_failure_penalty_weight == 0.0);
@@ -306,7 +305,7 @@ mod tests {
 
     #[test]
     fn an_ihave_of_the_most_messages_fits_a_control_message() {
-        // The largest IHAVE must fit in a control message (N-11).
+        // An entry is an id with two bytes of protobuf framing. An IHAVE above the limit would close the stream (N-11).
         let config = config(&GenesisHash([1; 32]), Channel::Main).unwrap();
         let entry = MESSAGE_ID_BYTES + 2;
         assert!(config.max_control_messages_sent() * entry + 256 < config.max_control_message_size());

@@ -131,7 +131,8 @@ impl ShortIds {
         let (epoch, ids, signature): (Epoch, Vec<u8>, Signature) = decode(body, BATCH_BYTES_MAX).ok()?;
         let mut rest = ids.as_slice();
         let mut found = Vec::new();
-        // Reading on after an unknown id keeps the full values behind it, which later bundles name.
+        // An unknown id makes this bundle fail, but read on anyway: later entries may carry full values, which must be
+        // remembered because the next bundles name them by short ids.
         while let Some((&first, tail)) = rest.split_first().filter(|_| found.len() <= VOTES_PER_BATCH_MAX) {
             let value;
             (value, rest) = if first & FULL == 0 {

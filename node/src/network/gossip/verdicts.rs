@@ -65,7 +65,6 @@ mod tests {
 
     #[test]
     fn a_verdict_is_taken_once() {
-        // A message gets one verdict (N-13).
         let mut verdicts = Verdicts::default();
         let id = verdicts.wait_for(message(1), None, Instant::now());
         assert!(verdicts.take(id).is_some());
@@ -87,7 +86,6 @@ mod tests {
 
     #[test]
     fn the_oldest_message_is_overdue_when_too_many_wait() {
-        // The oldest message is ignored on overflow (N-13).
         let (mut verdicts, now) = (Verdicts::default(), Instant::now());
         let first = message(0);
         verdicts.wait_for(first.clone(), None, now);

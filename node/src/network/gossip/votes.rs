@@ -108,7 +108,7 @@ impl ShortVotes {
         message: Vec<u8>,
         now: Instant,
     ) -> Unpacked {
-        // Strangers must not fill the table of ids.
+        // Learn short ids only from validators. Any other peer could fill the bounded table and push the real ids out.
         let is_validator = validators.contains(&peer);
         if is_validator && let Some(bundle) = self.ids.expand(&message) {
             return Unpacked::Bundle(bundle);
@@ -123,7 +123,8 @@ impl ShortVotes {
         if is_validator && ShortIds::are_used(validators.len()) {
             self.ids.learn(&message);
         }
-        Unpacked::Bundle(message) // the verifiers reject it if it is malformed
+        // Anything else is taken as a full bundle. The verifiers decode it, and reject it if it is malformed.
+        Unpacked::Bundle(message)
     }
 
     /// Returns the request for a bundle that cannot be restored, within the quota of its sender.

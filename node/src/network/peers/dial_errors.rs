@@ -18,11 +18,11 @@ pub(in crate::network) fn reasons(error: &DialError, listening: &[Multiaddr]) ->
             vec![(plain(address), format!("the node there has the peer id {obtained}"))]
         }
         DialError::LocalPeerId { address } => vec![(plain(address), "this node itself answers there".to_owned())],
-        // libp2p leaves this node's `listening` addresses out of a dial.
+        // libp2p removes this node's own listening addresses from a dial, so having none left points to those.
         DialError::NoAddresses => {
             listening.iter().map(|address| (address.clone(), "this node itself listens there".to_owned())).collect()
         }
-        // Nothing was sent to any address.
+        // These dials ended on our side, so no address is to blame.
         DialError::DialPeerConditionFalse(_) | DialError::Aborted | DialError::Denied { .. } => Vec::new(),
     }
 }

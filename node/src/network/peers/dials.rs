@@ -76,9 +76,9 @@ impl PeerManager {
     pub(crate) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let was_sent = !matches!(error, DialError::NoAddresses | DialError::Denied { .. });
         let target = self.dials.remove(&id).map(|(target, _)| target).or(peer.filter(|_| was_sent).map(Target::Peer));
-        // If another dial to this peer is in progress, its outcome counts instead.
+        // libp2p has skipped this dial because the peer is connected or being dialled already. That is no failure.
         let waits = matches!(error, DialError::DialPeerConditionFalse(_));
-        // A peer behind a relay is expected to refuse direct dials.
+        // Nor is it a failure if a direct dial misses a peer that is connected through a relay; that is expected.
         let is_relayed = peer.and_then(|peer| self.peers.get(&peer)).is_some_and(Peer::is_relayed);
         let Some(target) = target else { return };
         if waits || is_relayed || !self.is_active {
@@ -119,7 +119,8 @@ impl PeerManager {
         }
         let is_unproven = gone.proof == Proof::Missing || gone.slot != Slot::Held;
         match departure {
-            // It must come back by itself, so that an attacker cannot cause dials by coming and going.
+            // Forget an inbound stranger that had no slot or was never reached by a dial. If we redialled such peers,
+            // an attacker could make us dial just by connecting and leaving.
             _ if gone.is_uninvited() && is_unproven && !self.book.is_wanted(&id) => self.book.forget_visitor(&id),
             _ if gone.ready && self.is_colleague(&id) => self.book.lost(id, now, chance),
             _ if self.is_colleague(&id) => self.book.failed(&target, false, now, chance),

@@ -22,7 +22,8 @@ impl PeerManager {
         }
         self.config.peer_rules.connected(id);
         match self.peers.get(&id) {
-            // Both sides dial again, and the direct dial has a head start (N-39).
+            // A direct connection has arrived for a peer that we reach through a relay. Close both and start afresh:
+            // both sides redial, and the direct dial wins because circuits delay their handshake (N-39).
             Some(peer) if peer.is_relayed() && !endpoint.is_relayed() => self.actions.push_back(Action::Disconnect(id)),
             Some(_) => {}
             None => {
@@ -41,7 +42,9 @@ impl PeerManager {
     /// Handles the end of one of several connections with a peer.
     pub(crate) fn on_closed(&mut self, id: PeerId, link: ConnectionId) {
         if self.peers.get_mut(&id).is_some_and(|peer| peer.remove_link(link)) {
-            self.actions.push_back(Action::Disconnect(id)); // it lacks our subscriptions (N-38)
+            // The peer has replaced a dead connection. gossipsub sends subscriptions only on the first connection, so
+            // the peer lacks ours, and only a full reconnect makes gossipsub send them again (N-38).
+            self.actions.push_back(Action::Disconnect(id));
         }
     }
 
@@ -60,7 +63,9 @@ impl PeerManager {
         let feed = self.upstreams.feed_of(&id);
         if feed.is_some() && gone.role == Role::Validator && !gone.links.are_silent(now) {
             self.upstreams.retired_feed = feed;
-            self.publish_position(now); // the driver must know this when it misses the peer
+            // A validator that relayed to us has hung up cleanly, so no votes were lost. Publish that at once: if the
+            // driver noticed the missing peer first, it would report that votes may have been missed.
+            self.publish_position(now);
         }
         self.upstreams.interrupt(&id);
         self.on_relay_subscription(id, false, now);
@@ -91,7 +96,8 @@ impl PeerManager {
         }
         self.book.own.observe(id, &remote, &info.observed_addr);
         let mut addresses = self.book.own.believed(id, info.listen_addrs.clone(), Some(&remote));
-        addresses.sort_unstable(); // identify lists them in any order
+        // identify lists addresses in any order. Sort them, so that the comparison below finds only real changes.
+        addresses.sort_unstable();
         if peer.listed != addresses {
             peer.listed.clone_from(&addresses);
             peer.addresses_changed();
@@ -100,11 +106,13 @@ impl PeerManager {
         peer.is_hidden = info.listen_addrs.is_empty() || self.extras.reserved.contains(&id);
         match &mut peer.slot {
             _ if peer.handshake >= Handshake::Requests => {}
-            Slot::Temporary { until } => *until = now + VISIT, // a distant visitor has used up much of its time by now
+            // Restart the time limit of a peer without a slot: a distant one has spent much of it on the handshake.
+            Slot::Temporary { until } => *until = now + VISIT,
             _ if peer.inbound => {}
             _ => {
                 self.seeking.searches.reset();
-                // The wait begins now, and is lifted if the node turns out to have enough paths.
+                // This node lacks peers, and a dial was answered. On a halted chain no new peer helps, so back off
+                // before the next dials. The backoff is reset if the node turns out to have enough paths.
                 if is_fruitless {
                     self.seeking.answers.begin(now, self.rng.random());
                 }
@@ -142,7 +150,9 @@ impl PeerManager {
         for (id, peer) in &mut self.peers {
             if peer.becomes_ready(now) {
                 self.actions.push_back(Action::Report(Event::PeerReady(*id)));
-                // After a time without peers, the whole network may lack this node's announcement.
+                // A validator gossips its address again when it gets its first peer, since the network may have missed
+                // it while we had none. It also does so for a peer of an old release, which has no other way to learn
+                // it.
                 if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
                     self.extras.handles.greetings.need_gossip();
                 }
@@ -186,7 +196,7 @@ impl PeerManager {
                 peer.ping = Some(*time);
             }
             Err(error) if peer.links.is_dead(event.connection, error, now) => {
-                // libp2p would keep a dead connection until TCP gives up.
+                // libp2p only reports failed pings, and would keep the dead connection until TCP gives up.
                 tracing::debug!(peer = %event.peer, %error, "closing an unresponsive connection");
                 self.actions.push_back(Action::Close(event.peer, CloseConnection::One(event.connection)));
             }

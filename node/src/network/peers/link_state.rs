@@ -53,7 +53,8 @@ impl PeerManager {
             self.actions.push_back(Action::Greet(id));
             self.actions.extend(state.wants_announcements.then_some(Action::SendAnnouncements(id)));
         }
-        // A path that grows longer has been lost, and the new one may lead in a circle.
+        // If an upstream's route grows longer, it has lost its old one, and the new one may be a loop through us. Votes
+        // may then have been missed, just as when its feed number changes.
         let is_longer = |before: LinkState| state.hops.unwrap_or(u8::MAX) > before.hops.unwrap_or(u8::MAX);
         if before.is_some_and(|before| before.feed != state.feed || is_longer(before)) {
             self.upstreams.interrupt(&id);
@@ -71,12 +72,14 @@ impl PeerManager {
         let undecided: Vec<_> =
             self.peers.iter().filter(|(_, peer)| is_undecided(peer)).map(|(id, peer)| (peer.connected, *id)).collect();
         let is_lean = !self.is_validating() && !self.subscribers.peers().any(|peer| self.is_validator(peer));
-        // Rejoining the mesh takes 20 s, so a node stays in it if it needs relays only for a while.
+        // A node that gets all gossip from its upstreams can leave the gossipsub mesh. But rejoining takes 20 s, so
+        // only a node that needs upstreams permanently does so.
         let is_off_mesh = self.is_distant() && self.upstreams.peers().any(|id| self.upstreams.feed_of(&id).is_some());
         let breaks = self.extras.handles.reception.breaks();
         let mut due = Vec::new();
         for (id, peer) in self.peers.iter().filter(|(_, peer)| tells(peer) && peer.takes_part_in_gossip()) {
-            // Earlier visits count as paths. Otherwise all full nodes that a newcomer visits would evict for it.
+            // A full node evicts a peer for a newcomer that reports few other paths. So count our older outbound
+            // connections that still wait for a slot as paths, or every full node that we dial would evict for us.
             let earlier = undecided.iter().filter(|other| **other < (peer.connected, *id)).count();
             let others = paths - usize::from(peer.is_path()) + earlier;
             let state = LinkState {

@@ -88,12 +88,14 @@ impl Links {
         if self.0.iter().any(is_dead) {
             return Some(CloseConnection::All);
         }
-        // A later connection that works beside the first is of a second node with the same key.
+        // Connections made close together come from simultaneous dials, and one can go. If one is made much later and
+        // both work, a second node uses the same key, and must not displace the first (N-38).
         let has_overlapped = newest.since.saturating_duration_since(older.since) <= OVERLAP_MAX;
         if !has_overlapped || !is_long_ago(newest.since) {
             return None;
         }
-        // Each side closes only its own dials, and that of the lower id stays. So one always remains.
+        // Both sides must agree on which connection stays, or each could close a different one. So each closes only its
+        // own dials, and of two opposite dials, the one made by the lower peer id stays.
         match (older.is_inbound, newest.is_inbound) {
             (false, false) => Some(newest.id),
             (true, false) if !is_lower => Some(newest.id),

@@ -212,7 +212,8 @@ impl PeerManager {
     }
 
     fn choose_upstreams(&mut self, now: Instant) {
-        // The rest of the node notices that it lacks such a validator only a second after the connection has ended.
+        // A validator that is unresponsive or has no slot for us will deliver no votes, so relays are needed. Remember
+        // that for a while: the rest of the node asks for relays only a second after the connection has ended.
         let is_doubtful = |peer: &Peer| peer.is_frozen(now) || peer.state.is_some_and(|state| state.is_full);
         self.doubted_at.take_if(|at| now >= *at + VISIT);
         if self.peers.values().any(|peer| peer.role == Role::Validator && is_doubtful(peer)) {
@@ -227,7 +228,8 @@ impl PeerManager {
             subscribers: &self.subscribers,
             nearest_path: self.peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min(),
             height: self.extras.handles.reception.height(),
-            // The first block of an epoch may come an interval late (B-5).
+            // An idle chain has no votes between blocks. Allow two intervals, since the first block of an epoch may
+            // come one interval late (B-5).
             patience: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
             now,
         };
@@ -378,7 +380,8 @@ impl PeerManager {
     /// Counts an offence (N-17).
     pub(super) fn penalize(&mut self, peer: PeerId, offence: Offence, now: Instant) {
         if offence == Offence::InvalidTransaction && self.config.peer_rules.excuses(&peer, now) {
-            return; // the transaction may be valid under its rules (N-25)
+            // The peer may follow newer consensus rules, under which the transaction is valid (N-25).
+            return;
         }
         let is_too_much = self.penalties.offend(peer, offence, now);
         tracing::debug!(%peer, ?offence, "a peer misbehaved");

@@ -136,7 +136,7 @@ impl PeerControl {
     ) -> Result<T, PeerError> {
         let (reply, answer) = oneshot::channel();
         let order: Order = Box::new(move |manager, now| {
-            // An order whose caller has given up must not take effect much later.
+            // If the caller has timed out, skip the change, which would otherwise take effect unexpectedly late.
             if !reply.is_closed() {
                 let _ = reply.send(work(manager, now));
             }

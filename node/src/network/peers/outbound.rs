@@ -72,7 +72,9 @@ impl PeerManager {
             self.seeking.lost.clear();
         }
         let is_urgent = is_needy && self.seeking.answers.is_over(now);
-        // A follower of many validators counts only two of them, so that the crowd carries itself. A sentry carries circuits.
+        // Validators have too few slots for all followers. So in a large network, a well-connected follower counts only
+        // two of them as paths, and closes the others. A node with reserved peers keeps all: it may be a sentry, whose
+        // connections carry a hidden validator's circuits.
         let spares_validators = is_content && self.is_distant() && self.extras.reserved.is_empty();
         let all_paths = || self.peers.values().filter(|peer| peer.is_path());
         let validators = all_paths().filter(|peer| peer.role == Role::Validator && !peer.inbound).count();
@@ -82,7 +84,8 @@ impl PeerManager {
         let outbound = self.peers.values().filter(is_outbound).count();
         let room = if outbound - spare < OUTBOUND_MAX { PEERS_WANTED.saturating_sub(paths) } else { 0 };
 
-        // Without discovery, all bootstrap peers stay, however many others there are.
+        // Pinned peers are always redialled, and never closed as surplus. Without discovery, the node learns of no
+        // other peers, so its bootstrap peers are pinned too.
         let fixed = self.book.bootstrap_peers().filter(|_| !self.config.discovery);
         let added = self.book.added().map(|(peer, _)| peer);
         let pinned: HashSet<PeerId> = added.chain(self.extras.reserved.iter().copied()).chain(fixed).collect();
@@ -93,19 +96,20 @@ impl PeerManager {
         self.dial_anchors(is_urgent, now);
         self.search(paths < PEERS_WANTED, now);
 
-        // While all validators are away, no peer is better than another, so replacements are rare.
+        // A peer that delivers no votes is closed at once if there are enough paths. Otherwise all validators may be
+        // down, and no other peer would be better, so replace only one per interval.
         let may_replace = paths >= PEERS_WANTED || (spare == 0 && self.seeking.replace_at <= Some(now));
         let has_source = self.extras.handles.reception.sources().is_some_and(|sources| !sources.relays.is_empty());
         let is_surplus = |id: &PeerId, peer: &Peer| match peer.hops {
             Some(_) if self.upstreams.contains(id) => false,
-            // Without a relay as its source, the node would have a gap when it leaves the validators (P-10).
+            // Leave a validator only once an upstream reliably relays the votes, or some could be missed (P-10).
             _ if peer.role == Role::Validator => has_source && spare > 0,
             _ if self.book.is_wanted(id) => false,
             Some(_) => paths > PEERS_WANTED,
             None => may_replace,
         };
         let has_too_many = spare > 0 || (room == 0 && outbound > PEERS_WANTED);
-        // A validator's connections may carry circuits (N-39).
+        // A validator closes no surplus connection, since any may carry its circuits to other validators (N-39).
         if has_too_many && self.config.discovery && !self.is_validating() {
             let old =
                 self.peers.iter().filter(|(_, peer)| is_outbound(peer) && !peer.is_younger_than(SURPLUS_AGE_MS, now));
@@ -180,7 +184,8 @@ impl PeerManager {
             let is_anchor = if self.is_validator(&it.peer) { is_follower } else { is_urgent && it.is_entrance };
             is_anchor && self.may_dial(&it.peer, is_urgent, now)
         });
-        // While the chain runs, two thirds of the weight work. So a needy node draws by weight.
+        // If the dial is urgent, break ties by a random draw that favours heavy validators. While the chain runs, two
+        // thirds of the weight are online, so a heavy validator is more likely to answer.
         let best = anchors.min_by_key(|it| {
             let weight = if is_urgent { it.weight.max(1) } else { 1 };
             (it.tried_at, subnets.contains(&it.subnet), (u128::from(self.lot(&it.peer)) << 64) / u128::from(weight))

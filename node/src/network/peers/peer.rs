@@ -143,7 +143,8 @@ impl Peer {
     /// Creates a peer with the address and direction of its first connection.
     pub(super) fn new(endpoint: &ConnectedPoint, role: Role, lot: u64, now: Instant) -> Self {
         let address = address_of(endpoint).clone();
-        // QUIC dials from the listening port can cross, and so open the routers of both sides.
+        // A successful dial proves that anyone can reach the peer, except over QUIC from our listening port. If both
+        // sides dial that way at once, they punch a hole through their NATs that works only for them.
         let is_proof = matches!(endpoint, ConnectedPoint::Dialer { port_use, .. } if *port_use == PortUse::New || !is_quic(&address));
         Self {
             address,
@@ -257,7 +258,8 @@ impl Peer {
 
     /// Returns the reason for which the last connection with the peer has ended.
     pub(super) fn departure(&self, now: Instant) -> Departure {
-        // An earlier release does not say that it is full. It only ends the visit.
+        // A peer of an earlier release cannot say that it is full. It just hangs up after a few seconds, so take an
+        // early end of a connection that we dialled as a refusal.
         let is_earlier = self.handshake != Handshake::LinkState && self.takes_part_in_gossip();
         let seems_full = !self.inbound && is_earlier && self.is_younger_than(2 * VISIT_MS, now);
         if self.state.map_or(seems_full, |state| state.is_full) {

@@ -113,7 +113,7 @@ impl Penalties {
     pub(super) fn ban_for_a_while(&mut self, peer: PeerId, now: Instant) -> Option<PeerId> {
         self.sums.remove(&peer);
         let until = now.checked_add(self.ban);
-        // An operator's ban is not shortened.
+        // Keep an existing ban: it may be the operator's, which an automatic ban must not shorten.
         self.bans.entry(peer).or_insert(Ban { until, is_automatic: true });
         if self.bans.len() <= BANNED_PEERS_MAX {
             return None;
@@ -172,7 +172,6 @@ mod tests {
 
     #[test]
     fn offences_add_up_to_a_block() {
-        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         assert!(!penalties.offend(peer, Offence::InvalidVote, now));
@@ -181,7 +180,6 @@ mod tests {
 
     #[test]
     fn points_are_forgiven_with_time() {
-        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         penalties.offend(peer, Offence::InvalidVote, now);
@@ -193,7 +191,6 @@ mod tests {
 
     #[test]
     fn a_little_above_the_quota_costs_nothing_however_long_it_lasts() {
-        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         for request in 0..40_000 {
@@ -204,7 +201,6 @@ mod tests {
 
     #[test]
     fn a_flood_that_lasts_leads_to_a_block() {
-        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let peer = PeerId::random();
         assert!((0..6_000).any(|request| penalties.over_quota(peer, after(now, request / 10))), "within a second");
@@ -212,7 +208,6 @@ mod tests {
 
     #[test]
     fn a_block_for_penalties_ends_and_an_operators_does_not() {
-        // Penalties, their decay and bans (N-17).
         let (mut penalties, now) = (Penalties::new(Duration::from_secs(60)), Instant::now());
         let (one, two) = (PeerId::random(), PeerId::random());
         penalties.ban_for_a_while(one, now);

@@ -14,8 +14,8 @@ impl PeerManager {
         self.publish_peers();
         self.publish_bootstrap();
         self.extras.handles.proven_peers.store(Arc::new(self.book.proven()));
-        // Peers send their subscriptions on the first connection with an id only, so a second node with the same key
-        // never receives them. Inbound peers do not count: strangers choose them.
+        // Detect a second node with our network key. Peers send their subscriptions only on the first connection with a
+        // peer id, so most would send us none. Only outbound peers count, since an attacker could supply inbound ones.
         let working = self.peers.values().filter(|peer| !peer.inbound && peer.takes_part_in_gossip()).count();
         self.extras.is_id_in_use.store(self.book.always_mute() > working, Ordering::Relaxed);
     }
@@ -31,7 +31,7 @@ impl PeerManager {
 
     pub(super) fn publish_position(&self, now: Instant) {
         let telling = self.peers.iter().filter(|(_, peer)| peer.handshake == Handshake::LinkState);
-        // An earlier release does not say whether it serves this node.
+        // An upstream of an earlier release sends no state, so assume that it relays votes to this node.
         let may_serve = |id: PeerId| {
             self.peers.get(&id).is_some_and(|peer| peer.state.is_none_or(|it| it.feed.is_some() && it.hops.is_some()))
         };

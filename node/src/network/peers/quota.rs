@@ -147,7 +147,6 @@ mod tests {
 
     #[test]
     fn a_burst_is_allowed_and_then_the_rate() {
-        // The burst is twice the rate (N-16).
         let start = Instant::now();
         let mut quotas = Budgets::new(start);
         let burst = bounds::STATUS_REQUESTS_PER_SECOND_MAX * 2;
@@ -160,7 +159,6 @@ mod tests {
 
     #[test]
     fn each_kind_of_request_has_a_quota_of_its_own() {
-        // Each kind of request has its own quota (N-16).
         let now = Instant::now();
         let mut quotas = Budgets::new(now);
         while quotas.allow(RequestKind::Status, 9, false, now) {}

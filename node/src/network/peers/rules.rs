@@ -27,7 +27,8 @@ impl Listing {
     fn parse(network: &str, name: &str) -> Option<Self> {
         let mut parts = name.strip_prefix(network)?.strip_prefix("/rules/")?.split('/');
         let number = parts.next()?.parse().ok()?;
-        // The number alone says that the rules are unknown, whatever later programs append.
+        // Later releases may change the format after the number. The number alone shows that the peer has newer rules,
+        // so a date or fingerprint that does not parse must not discard the listing.
         let date_ms = parts.next().and_then(|text| text.parse().ok()).unwrap_or_default();
         let fingerprint = parts.next().and_then(|text| u64::from_str_radix(text, 16).ok()).unwrap_or_default();
         Some(Self { number, date_ms, fingerprint })

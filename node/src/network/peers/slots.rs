@@ -42,7 +42,8 @@ impl Dispensability {
             is_unidentified: !peer.is_member() && !peer.is_younger_than(SUBSCRIBE_TIMEOUT_MS, now),
             penalty: peer.penalty,
             neighbours: crowd.saturating_sub(usize::from(peer.slot == Slot::Held)),
-            // Earlier releases do not say, but they dial every node that they hear of.
+            // A peer of an earlier release does not report its other paths. It dials every node that it hears of, so
+            // assume that it has enough.
             other_paths: peer.state.map_or(PATHS_MIN, |state| state.other_paths.min(PATHS_MIN)),
             is_leaf: peer.proof == Proof::Missing,
         }
@@ -121,7 +122,8 @@ impl InboundSlots {
         let mut leaving = Vec::new();
         for (id, peer) in peers {
             match peer.slot {
-                // A validator's announcement may arrive after its connection.
+                // The peer has turned out to be no stranger, as when a validator's announcement arrives after its
+                // connection. It may stay.
                 Slot::Temporary { .. } if peer.role != Role::Stranger => peer.slot = Slot::Held,
                 Slot::Temporary { until } if until <= now => {
                     peer.slot = Slot::Closing;
@@ -145,7 +147,7 @@ impl InboundSlots {
             return false;
         }
         let crowds = crowds(holders(peers));
-        // `timed init` never identifies itself, and needs no slot.
+        // Only identified peers compete for slots. `timed init` just fetches the genesis, and needs none.
         let applicants = visitors(peers).filter(|(_, peer)| peer.is_member() && peer.role == Role::Stranger);
         let best = applicants.map(|(id, peer)| (Dispensability::of(peer, &crowds, now), peer.connected, *id)).min();
         let visit = Slot::Temporary { until: now + VISIT };
@@ -154,7 +156,7 @@ impl InboundSlots {
             (Some((.., admitted)), _) if taken < self.capacity => assign(peers, &admitted, Slot::Held),
             (Some((mut newcomer, _, admitted)), Some((holder, evicted))) => {
                 let subnet_of = |id| peers.get(id).map(|peer| subnet(&peer.address));
-                // The evicted peer would no longer be its neighbour.
+                // Judge the newcomer as after the swap: if the two share a subnet, it has one neighbour fewer.
                 newcomer.neighbours =
                     newcomer.neighbours.saturating_sub(usize::from(subnet_of(&admitted) == subnet_of(&evicted)));
                 if newcomer >= holder {
@@ -177,7 +179,7 @@ fn victim(peers: &Peers, subscribers: &Subscribers, safe: usize, crowds: &Crowds
         let reasons = Dispensability::of(peer, crowds, now);
         let is_safe = seniority < safe && !reasons.is_unidentified && reasons.penalty == 0;
         // Among equals, keep peers that get their votes from this node. Break remaining ties randomly: if the newest
-        // went, all full nodes would evict the same peer.
+        // peer always lost, all full nodes would evict the same one.
         (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.lot, *id))
     });
     exposed.max().map(|(reasons, .., id)| (reasons, id))

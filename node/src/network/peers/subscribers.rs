@@ -96,7 +96,8 @@ impl Subscribers {
                 self.served.insert(*id, Offer::Free);
             }
         }
-        queue.sort_by_key(|(rank, _)| *rank); // stable, so earlier subscribers stay ahead
+        // The sort is stable, so among subscribers of equal rank the earlier one stays ahead.
+        queue.sort_by_key(|(rank, _)| *rank);
         queue.into_iter().for_each(|(_, peer)| self.serve(peer, false));
     }
 }

@@ -163,7 +163,8 @@ impl Upstreams {
             let Some(peer) = peers.get_mut(&upstream.peer).filter(|peer| peer.is_lasting()) else { return false };
             let is_silent = own.now >= peer.delivered_at.max(upstream.since) + own.patience;
             if is_silent {
-                // Its last votes may have decided one block.
+                // The upstream's last votes may have decided one more block. Only a second block since then shows that
+                // there were votes which it did not relay.
                 peer.silence = Some(Silence { noticed: own.now, has_withheld: own.height > upstream.height + 1 });
                 peer.hops = peer.hops_at(own.now);
             }
@@ -183,7 +184,9 @@ impl Upstreams {
             None => worst.faults.0 && self.is_choosy(peers, own),
             Some((best, _)) if best.faults < worst.faults => true,
             Some((best, new)) => {
-                // Giving up a working upstream must open no gap, neither here nor at the subscribers.
+                // Replace a working upstream only if no votes can be missed: the other upstream must already be a
+                // reliable source, unless this one is none either. With subscribers, our route must not grow longer,
+                // which they would take as a break.
                 let is_covered = own.sources.contains(&other) || !own.sources.contains(&id);
                 let hops = |id| peers.get(&id).and_then(|peer| peer.hops).unwrap_or(HOPS_MAX);
                 let is_longer = hops(new).min(hops(other)) > hops(id) && !own.is_root;
@@ -215,7 +218,8 @@ impl Upstreams {
         for upstream in &mut self.list {
             let Some(peer) = peers.get(&upstream.peer) else { continue };
             let is_serving = peer.hops.is_some() && peer.state.is_some_and(|state| state.feed.is_some());
-            // A promise alone counts only from a validator, whose identity no stranger can fake.
+            // Any peer can claim to relay, so a feed counts only once votes have arrived. A validator's word is enough,
+            // since no stranger can fake its identity, unless it has been silent before.
             let is_proven =
                 peer.delivered_at > upstream.since || (peer.role == Role::Validator && peer.silence.is_none());
             if !is_serving {
@@ -245,7 +249,8 @@ impl Upstreams {
 
 /// Ranks a peer as the upstream beside `other`.
 fn rank(peer: &Peer, other: Option<&Peer>, own: &Situation<'_>) -> Rank {
-    // An earlier release serves every validator, but only 32 followers.
+    // A peer of an earlier release does not say whether it is busy. It relays to every validator but to only 32
+    // followers, so a follower assumes that it is.
     let is_busy = peer.state.map_or(!own.is_validating, |state| state.offer == Offer::Busy);
     let other_subnet = other.and_then(|other| subnet(&other.address));
     Rank {

@@ -77,7 +77,8 @@ impl request_response::Codec for BytesCodec {
         let gains_time = || {
             let permit =
                 self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
-            // After a refusal, the reservations no longer cover the body.
+            // If the memory budget for incomplete responses refuses a step, stop extending the deadline for good.
+            // Otherwise a slow peer could hold a body in memory that no permit accounts for.
             self.sent.take_if(|_| permit.is_none());
             permits.extend(permit);
             self.sent.is_some()
@@ -106,7 +107,8 @@ impl request_response::Codec for BytesCodec {
         for piece in bytes.chunks(PROGRESS_BYTES * steps as usize) {
             by(Instant::now() + STEP_TIME * steps, io.write_all(piece)).await?;
             if let Some(transfer) = &long {
-                // The piece may still wait in the socket.
+                // The piece may still be in the socket's buffer, where it delays pings. Mark the link as busy, so that
+                // failed pings do not close the connection.
                 transfer.set_busy(Instant::now().into_std() + STEP_TIME * steps);
             }
         }
@@ -160,7 +162,7 @@ fn framed(kind: &[u8], mut body: Vec<u8>, max: usize) -> io::Result<Vec<u8>> {
     let Some(prefix) = prefix else {
         return Err(too_long(body.len(), max));
     };
-    // Shifting the body is cheaper than sending the length in its own frame.
+    // Shifting the body to prepend the header is cheaper than a second write, which would be a frame of its own.
     body.splice(0..0, kind.iter().copied().chain(prefix.to_le_bytes()));
     Ok(body)
 }

@@ -37,7 +37,8 @@ type Exchange = request_response::Event<Question, Answer>;
 /// connection.
 pub(super) fn request_response(config: &NetworkConfig, profile: Option<libp2p::StreamProtocol>) -> RequestResponse {
     let genesis = &config.genesis_hash;
-    // identify lists every inbound protocol, so capabilities are aliases here (U-4, N-37, N-42, N-47).
+    // Peers learn our optional features from identify, which lists every inbound protocol. So register the name of each
+    // feature as a further inbound name of the request protocol (U-4, N-37, N-42, N-47).
     let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([
         SHORT_VOTES,
         DIRECT_PROPOSALS,
@@ -46,7 +47,8 @@ pub(super) fn request_response(config: &NetworkConfig, profile: Option<libp2p::S
     ]);
     let aliases = names.chain(profile).map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
-        .with_request_timeout(Duration::from_millis(REQUEST_DURATION_MS_MAX)) // the codec ends stalled ones
+        // This is only an upper bound for large answers. The codec ends a request much earlier if it stalls.
+        .with_request_timeout(Duration::from_millis(REQUEST_DURATION_MS_MAX))
         .with_max_concurrent_streams(REQUEST_STREAMS_MAX);
     RequestResponse::new([(request_protocol(genesis), ProtocolSupport::Full)].into_iter().chain(aliases), config)
 }
@@ -160,7 +162,8 @@ impl Requests {
                 let Sent { id, .. } = self.outbound.done(request_id)?;
                 Some(Event::RequestFailed { id, failure: failure(&error) })
             }
-            // The answer's reservations are free again. Periodic maintenance drops a request that got none.
+            // An answer was sent or has failed, which frees the peer's budget for its next queued request. If a request
+            // failed before it was answered, `on_tick` removes it.
             Exchange::InboundFailure { peer, .. } | Exchange::ResponseSent { peer, .. } => {
                 self.next_in_backlog(manager, peer)
             }
@@ -185,7 +188,8 @@ impl Requests {
         let now = Instant::now();
         let is_validator = manager.is_validator(&peer);
         if kind == RequestKind::Query && !is_validator {
-            return None; // only validators poll (S-12)
+            // Only validators run Avalanche polls (S-12), so refuse a query from any other peer.
+            return None;
         }
         if !manager.peers.get_mut(&peer).is_some_and(|it| it.budgets.allow(kind, body.len(), is_validator, now)) {
             self.counters.requests_over_quota.inc();

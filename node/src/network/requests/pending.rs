@@ -156,7 +156,8 @@ impl Inbound {
         if is_validator {
             return self.validators.len() < INBOUND_REQUESTS_MAX;
         }
-        // A peer may not hold more slots than remain free.
+        // All non-validators share a fixed number of slots. A peer gets another only while it holds fewer than remain
+        // free, so one peer can never take more than half.
         let of_peer = self.strangers.values().filter(|asked| asked.peer == *peer).count();
         of_peer < STRANGERS_REQUESTS_MAX.saturating_sub(self.strangers.len())
     }

@@ -23,7 +23,7 @@ impl<T> Corked<T> {
 
 impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Corked<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        // A pending flush must not stop the read, or two full sockets would wait for each other.
+        // Read even if the flush is pending. If both sides had full send buffers and neither read, they would deadlock.
         if self.has_unflushed {
             self.has_unflushed = Pin::new(&mut self.inner).poll_flush(cx)?.is_pending();
         }

@@ -25,7 +25,7 @@ pub(in crate::network) async fn listen(
     swarm: &mut Swarm<impl NetworkBehaviour>,
     addresses: &[Multiaddr],
 ) -> Result<Vec<Multiaddr>, NetworkError> {
-    // Probe before listening: a probe of `::` also covers IPv4, and would hit our own listener.
+    // Test all ports before listening on any: a test bind of `::` also covers IPv4, and would hit our own listener.
     check_free(addresses)?;
     let mut missing = HashMap::new();
     for address in addresses {
@@ -53,7 +53,8 @@ pub(in crate::network) async fn listen(
             _ => {}
         }
     }
-    // The other interfaces follow at once, and the banner shows the best of them.
+    // A wildcard listener reports its interfaces one by one. Wait briefly for the rest, so that the startup banner can
+    // show the best address instead of the first.
     let further = async { while timeout(QUIET, swarm.select_next_some()).await.is_ok() {} };
     let _ = timeout(10 * QUIET, further).await;
     Ok(bound)

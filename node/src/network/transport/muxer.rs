@@ -132,7 +132,7 @@ mod tests {
         const WINDOW: u32 = 256 * 1024;
         let mut frames = Vec::new();
         for stream in 0..256_u32 {
-            // A data frame that opens the stream and fills its window.
+            // A yamux data frame with the SYN flag, which opens a stream and fills its whole receive window.
             frames.extend([[0, 0, 0, 1], (2 * stream + 1).to_be_bytes(), WINDOW.to_be_bytes()].concat());
             frames.extend_from_slice(&vec![0; WINDOW as usize]);
         }

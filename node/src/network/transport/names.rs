@@ -93,7 +93,8 @@ impl Transport for Names {
         let dial = async move {
             let (found, addresses) = mpsc::unbounded();
             tokio::select! {
-                biased; // without an address, the lookup knows the cause
+                // If the lookup fails, so does `connect`. Prefer the lookup's error, which names the cause.
+                biased;
                 Err(reason) = dns.resolve(address, move |address| _ = found.unbounded_send(address)) => {
                     Err(io::Error::other(reason))
                 }
@@ -118,7 +119,7 @@ mod tests {
 
     const OPTIONS: DialOpts = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
 
-    // The resolver answers for `invalid.` itself, so this asks no server.
+    // hickory rejects names under `invalid.` itself, so this test needs no DNS server.
     #[tokio::test]
     async fn a_failed_lookup_names_dns_and_the_name() {
         let mut names = Names::new(DummyTransport::new().boxed());

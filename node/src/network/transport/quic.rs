@@ -68,7 +68,7 @@ impl Transport for Quic {
     }
 
     fn dial(&mut self, address: Multiaddr, options: DialOpts) -> Result<Self::Dial, TransportError<Self::Error>> {
-        // A dial sends nothing until it is polled.
+        // Creating the dial sends nothing until it is polled, so the sleep below really gives TCP a head start.
         let dial = match (&mut self.dialler, options.role, options.port_use) {
             (Some(dialler), Endpoint::Dialer, PortUse::New) => {
                 dialler.dial(address, DialOpts { port_use: PortUse::Reuse, ..options })?

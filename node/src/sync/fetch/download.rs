@@ -95,7 +95,8 @@ impl Download {
     /// Returns once all parts are on the disk, and there is room to load them.
     pub async fn run(self: Arc<Self>) -> Result<(), SnapshotError> {
         self.fetch_parts().await?;
-        // Giving up would only fetch the same parts again.
+        // If the disk lacks the space to load the snapshot, wait until the operator frees some. Failing here would only
+        // make the node download the same parts again.
         let mut warn_at = Instant::now();
         loop {
             let files = Arc::clone(&self.files);
@@ -217,7 +218,7 @@ impl Download {
                     let _ = self.fetcher.commands.try_send(Command::Penalize(peer, Offence::InvalidAnswer));
                     return None;
                 }
-                // The part may really be too long for this disk, so the peer is not penalized.
+                // Storing failed, as on a full disk. An honest part may be that long, so the peer is not penalized.
                 Err(error) => {
                     tracing::warn!(target: LOG_TARGET, %peer, %error, "cannot store a peer's part of the snapshot");
                     return None;

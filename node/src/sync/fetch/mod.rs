@@ -101,13 +101,15 @@ impl Fetcher {
         while view.catch_up.hold.load().is_none() {
             let height = view.state.load().height;
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
-            // Peers that began with an imported snapshot lack the next block without being far ahead.
+            // A node can be stuck without being far behind: peers that started from a snapshot lack all earlier blocks.
+            // `lacks_source` means that every peer that is ahead has said that it lacks our next block.
             let lacks_source = view.catch_up.lacks_source.load(Ordering::Relaxed);
             if height != last.0 || !(view.is_far_behind() || lacks_source) {
                 last = (height, Instant::now());
                 view.catch_up.lacks_room.store(false, Ordering::Relaxed);
             }
-            // Once all peers have said that they lack the block, no request for it is under way.
+            // The full limit leaves time for a slow block request to finish. If all peers have said that they lack the
+            // block, no request is under way, so half is enough.
             let time_limit = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
             if !(is_new && view.is_far_behind() || last.1.elapsed() >= time_limit) {
                 sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
@@ -123,7 +125,8 @@ impl Fetcher {
                     tracing::info!(%height, outputs, "the snapshot is complete");
                     return self.fetched.cancel();
                 }
-                // The request makes a peer write one, so the next attempt follows soon.
+                // No peer has a useful snapshot. But a peer that lacks old blocks writes one when asked, so retry soon,
+                // without restarting the wait.
                 Ok(None) => {}
                 Err(SnapshotError::Stopped) => return,
                 Err(SnapshotError::Unneeded) => tracing::info!("blocks arrive again; the snapshot is not needed"),
@@ -186,7 +189,8 @@ impl Fetcher {
         let finish = move |view: &View, dir: &Path| {
             let stopped = &view.snapshots.stopped;
             let outputs = completed.and_then(|()| files.finish(stopped)).inspect_err(|_| files.abandon())?;
-            // A node with blocks loads the download into its own ledger, which only a start can do.
+            // A node without blocks can build its ledger from the download right away. A node with blocks must load it
+            // into the ledger that is in use, which only the next start can do.
             if view.chain.tip().0 == 0 {
                 prepare_download(dir, &view.genesis, stopped)?;
             }

@@ -55,7 +55,7 @@ impl World {
             by_hops.push(further);
         }
         let heard = &by_hops[by_hops.len() - 1];
-        // A validator signs only while it hears a quorum.
+        // In this model, a validator signs only while it receives the votes of over two thirds of the weight.
         let signing = validators.clone().filter(|voter| self.has_thirds(heard[*voter], 2) && !self.is_halted);
         let voters = Some(signing.map(|voter| 1 << voter).sum()).filter(|it| self.has_thirds(*it, 2)).unwrap_or(0);
         self.height += u64::from(voters != 0);
@@ -63,7 +63,7 @@ impl World {
         let heights: Vec<u64> = self.nodes.iter().map(|node| node.height).collect();
         for number in 0..self.nodes.len() {
             let hops = by_hops.iter().position(|heard| self.has_thirds(heard[number] & voters, 2));
-            // Blocks can also be fetched from any peer.
+            // A node that hears no quorum of votes still advances, by fetching blocks from its highest peer.
             let peers = self.nodes[number].links.keys().filter(|peer| self.carries(number, **peer));
             let height = if hops.is_some() { Some(self.height) } else { peers.map(|peer| heights[*peer]).max() };
             let has_heard = self.has_thirds(heard[number] & voters, 1);
@@ -80,7 +80,7 @@ impl World {
             }
         }
         for (relay, node) in relayed {
-            // A relay does not repeat its own votes.
+            // A relay passes on only the votes of others, so it delivers nothing if it has heard just its own.
             if heard[relay] & voters & !(if validators.contains(&relay) { 1 << relay } else { 0 }) != 0 {
                 let id = self.id(relay);
                 self.nodes[node].manager.on_votes(&id, true, now);
@@ -133,7 +133,7 @@ impl World {
         for other in missing.iter().filter(|_| node < self.weights.len()) {
             let (id, address) = (self.nodes[*other].manager.own, self.nodes[*other].address.clone());
             if !self.nodes[node].manager.dials.values().any(|(target, _)| *target == super::super::Target::Peer(id)) {
-                self.nodes[node].manager.dial(id, vec![address], now); // N-35
+                self.nodes[node].manager.dial(id, vec![address], now);
             }
         }
         let Node { manager, height, started, block_at, .. } = &self.nodes[node];

@@ -175,7 +175,8 @@ impl Trial {
             let before = changes(self);
             self.run(1);
             let is_calm = changes(self) == before && self.waiting.iter().all(|seconds| *seconds == 0);
-            // Relays come and go while there is nothing to relay.
+            // While some follower cannot get votes at all, it keeps replacing its silent upstreams. That is expected,
+            // so such changes do not count against settling.
             let has_votes = self.followers().iter().all(|node| self.world.nodes[*node].hops.is_some());
             steady = if is_calm || (!has_votes && self.waiting.iter().all(|seconds| *seconds == 0)) {
                 steady + 1
@@ -252,7 +253,7 @@ impl Trial {
                 Fault::Vanish => self.world.kill(node),
             }
         }
-        // A follower that restarts during a fault has only its file.
+        // In half of the faults, a follower also restarts, and knows only its bootstrap peers and saved peers.
         let restarted = self.followers().choose(&mut self.rng).copied().filter(|_| is_hard);
         if let Some(follower) = restarted {
             self.trace(|| format!("{follower} restarts"));
@@ -261,7 +262,7 @@ impl Trial {
         }
         self.run(seconds);
         for node in self.followers() {
-            // A start dials up to eight validators from the file, like a first join.
+            // A restarted follower may dial up to `PEERS_WANTED` saved validators at once. Do not count those dials.
             let at_start = if restarted == Some(node) { PEERS_WANTED } else { 0 };
             let visits = self.world.nodes[node].visits.saturating_sub(at_start) as u64;
             assert!(
@@ -290,7 +291,8 @@ fn waits(seed: u64, is_traced: bool) -> Vec<u64> {
     trial.trace(|| format!("weights {:?}, sentries {:?}", trial.world.weights, trial.sentries));
     trial.trace(|| format!("{:#?}", Vec::from_iter(trial.world.nodes.iter().map(|node| format!("{:?}", node.kind)))));
     trial.settle();
-    trial.waits.clear(); // `launch` measures the first joins
+    // Discard the waits of the first joins. This test measures recovery from faults, and `launch.rs` measures joins.
+    trial.waits.clear();
     (0..3).for_each(|_| trial.suffer());
     trial.waits
 }

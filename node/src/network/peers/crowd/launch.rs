@@ -32,7 +32,7 @@ impl Launch {
     fn check(&self, seed: u64) {
         let public = Kind { places: self.places, ..PUBLIC };
         let mut world = World::new(seed, self.validators, public);
-        // The seeds are validators in some networks, and nodes of their own in others.
+        // The bootstrap nodes are validators if the random seed is even, and separate public nodes if it is odd.
         let seeds =
             [0, 1, 2].map(|founder| if seed.is_multiple_of(2) { founder } else { world.add(public, &[founder]) });
         world.run(5);

@@ -197,7 +197,8 @@ impl World {
                 match self.nodes[node].life {
                     _ if matches!(event, Event::Tick) => self.tick(node),
                     Life::Running if !is_delayed => self.handle(node, peer, event),
-                    // Faults end at a full second. Until then TCP keeps the messages, in their order.
+                    // The node is frozen or its link is cut. TCP would keep the messages in order, so postpone the
+                    // event to the next full second, the earliest time at which a fault can end.
                     Life::Running | Life::Frozen => _ = self.events.insert((end_ms, node, peer, order), event),
                     Life::Stopped | Life::Vanished => {}
                 }
@@ -269,7 +270,8 @@ impl World {
                 manager.on_timer(now);
             }
             Event::DialledBack(was_reached) => manager.on_dialled_back(id, was_reached, now),
-            Event::Dialled(link, _) if is_linked => _ = manager.dials.remove(&link), // one of crossing dials is closed (N-38)
+            // The two nodes have dialled each other at once. Real ones would close one connection (N-38).
+            Event::Dialled(link, _) if is_linked => _ = manager.dials.remove(&link),
             Event::Dialled(link, true) if is_reached => self.connect(node, peer, link),
             Event::Dialled(link, _) => manager.on_dial_failed(link, Some(id), &DialError::Aborted, now),
             Event::Received(link, message) if links.get(&peer) == Some(&link) => self.receive(node, peer, message),
@@ -286,7 +288,7 @@ impl World {
         let now = self.now();
         for (peer, connection) in self.nodes[node].links.clone() {
             let result = if self.carries(node, peer) { Ok(Duration::ZERO) } else { Err(ping::Failure::Timeout) };
-            // Pings are two seconds apart.
+            // This runs every second, but real nodes ping each connection only every two seconds.
             if (self.now_ms / 1_000 + peer as u64).is_multiple_of(2) {
                 let event = ping::Event { peer: self.id(peer), connection, result };
                 self.nodes[node].manager.on_ping(&event, now);
@@ -299,7 +301,8 @@ impl World {
     fn connect(&mut self, from: usize, to: usize, link: ConnectionId) {
         let now = self.now();
         if self.nodes[to].links.contains_key(&from) {
-            self.receive(to, from, Message::Close); // the dead connection that the new one replaces (N-38)
+            // The listener still has a dead connection with the dialler, which the new one replaces (N-38).
+            self.receive(to, from, Message::Close);
         }
         let [source, address] = [from, to].map(|node| self.nodes[node].address.clone());
         let listener = ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: source };
@@ -333,7 +336,8 @@ impl World {
                 };
                 self.nodes[node].manager.on_identified(id, &info, now);
                 Topic::ALL.iter().for_each(|_| self.nodes[node].manager.on_subscribed(id, now));
-                // A node of 0.5.0 has the validators announce themselves to all.
+                // Release 0.5.0 cannot ask a peer for stored announcements. Instead, connecting makes the validators
+                // gossip theirs anew, which is modelled by delivering them at once.
                 if self.nodes[peer].kind.is_old || self.nodes[node].kind.is_old {
                     self.receive(node, peer, Message::Announcements);
                 }

@@ -111,7 +111,7 @@ impl Dns {
     }
 
     async fn current(&self) -> Result<Resolver, String> {
-        // The lock lets only one dial at a time use a blocking thread.
+        // Reading the configuration takes a blocking thread. Hold the lock meanwhile, so that dials share one read.
         let mut slot = self.0.lock().await;
         let current = match slot.take().filter(|resolver| resolver.read_at.elapsed() < RESOLVER_AGE_MAX) {
             Some(current) => current,
@@ -153,10 +153,10 @@ impl Resolver {
         let mut found = tokio::select! {
             Ok(found) = by_dns.clone() => found,
             Ok(Some(found)) = by_system => found,
-            // The system's errors tell less about the cause.
+            // Both resolvers have failed. Report hickory's error, which says more about the cause than the system's.
             else => by_dns.await?,
         };
-        // This spreads nodes over the listed peers, and each try begins with others.
+        // Shuffle before truncating, so that nodes spread over all addresses, and a retry begins with other ones.
         found.shuffle(&mut rand::rng());
         found.truncate(if is_list(&address) { LISTED_ADDRESSES_MAX } else { ADDRESSES_PER_PEER_MAX });
         Ok(found)
@@ -177,7 +177,7 @@ impl Resolver {
             }
             Ok(Err(error)) => root_cause(&error),
         };
-        // The owner of a list chooses the names in it.
+        // The name may come from a stranger's TXT record, and this text is logged. So remove control characters.
         Err(format!("the DNS lookup of {} failed: {}", name.escape_debug(), reason.replace(char::is_control, " ")))
     }
 
@@ -237,7 +237,7 @@ fn expand(address: &Multiaddr, record: &RData) -> Option<Multiaddr> {
 mod tests {
     use super::*;
 
-    // The resolver answers for `localhost.` itself, so this asks no server.
+    // hickory resolves `localhost.` itself, so this test needs no DNS server.
     #[tokio::test]
     async fn an_old_dns_configuration_is_read_again() {
         let read_at = Instant::now() - RESOLVER_AGE_MAX;

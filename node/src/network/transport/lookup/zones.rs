@@ -31,7 +31,7 @@ impl Zones {
         let text = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
         let hosts = text.lines().filter_map(|line| line.strip_prefix("nameserver")?.split_whitespace().next());
         let has_zone = |host: &&str| host.split_once('%').is_some_and(|(ip, _)| ip.parse::<Ipv6Addr>().is_ok());
-        // The system turns the interface's name into its number, without a lookup.
+        // For an IP address with a zone, `to_socket_addrs` asks no server. It only finds the interface's index.
         let servers = hosts.filter(has_zone).flat_map(|host| (host, 53).to_socket_addrs()).flatten().collect();
         Self { tokio: TokioRuntimeProvider::default(), servers }
     }
