@@ -127,7 +127,7 @@ impl MissedBlocks {
             self.count_waits(view);
         }
         let is_signing = matches!(view.gauges.load().signing, Signing::Enabled);
-        let index = view.validator.and_then(|key| parent_signers.index_of(&key)).filter(|_| is_signing);
+        let index = if is_signing { view.validator.and_then(|key| parent_signers.index_of(&key)) } else { None };
         let Some((index, commit)) = index.zip(block.block.parent_commit.as_ref()) else {
             (self.period, self.present_since_ms, self.cause) = (None, None, None);
             return view.own_votes.missed_blocks.store(None);

@@ -146,7 +146,9 @@ impl Publisher {
         drop(change);
         last_hearing.into_iter().for_each(|hearing| view.show_hearing(hearing));
         answers.into_iter().for_each(|note| self.apply(note, &[]));
-        if let Some(held) = self.summary.hold.as_ref().filter(|_| !self.is_holding) {
+        if !self.is_holding
+            && let Some(held) = &self.summary.hold
+        {
             self.is_holding = true;
             hold::begin(&view, held, self.summary.state.rules).map_err(TurnError::from)?;
         }

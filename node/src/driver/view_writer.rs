@@ -317,10 +317,14 @@ impl ViewWriter {
             Status::Pending | Status::Contested(_) | Status::Committed(_) | Status::Rejected(_) => {}
         }
         let has_left = matches!(outcome.status, Status::Committed(_) | Status::Rejected(_));
-        let entry = entry.filter(|_| !has_left).map(|mut entry| {
+        // `entry` locks its shard of the pool. The closure consumes it, or `pool.remove` below would deadlock.
+        let entry = entry.and_then(|mut entry| {
+            if has_left {
+                return None;
+            }
             entry.status = outcome.status.clone();
             (entry.prepared_at, entry.final_at) = (outcome.prepared_at, outcome.final_at);
-            entry.clone()
+            Some(entry.clone())
         });
         match outcome.status {
             Status::Final(_) => self.view.backlog.finished(&txid, self.view.now()),

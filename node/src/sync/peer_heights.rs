@@ -66,7 +66,7 @@ impl PeerHeights {
         let was_stuck = missing_source(view).is_some();
         view.catch_up.lacks_source.store(self.lacks_source(state.height, Instant::now()), Ordering::Relaxed);
         view.catch_up.is_starved.store(!is_synced && self.is_starved(state.height, Instant::now()), Ordering::Relaxed);
-        if let Some(reason) = missing_source(view).filter(|_| !was_stuck) {
+        if !was_stuck && let Some(reason) = missing_source(view) {
             tracing::warn!("this node is stuck: {reason}");
         }
         Lag { is_synced, is_far_behind: view.is_far_below(state.height, peers_height) }

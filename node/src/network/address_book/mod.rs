@@ -217,8 +217,10 @@ impl AddressBook {
         }
         self.next = None;
         for (target, known) in &mut self.known {
-            let skipped = matches!(target, Target::Peer(peer) if skip(peer));
-            let Some(at) = known.next_dial.filter(|_| !skipped) else { continue };
+            if matches!(target, Target::Peer(peer) if skip(peer)) {
+                continue;
+            }
+            let Some(at) = known.next_dial else { continue };
             if at > now {
                 self.next = earlier(self.next, Some(at));
                 continue;
@@ -376,7 +378,7 @@ impl AddressBook {
                     Target::Peer(peer) => address.clone().with(Protocol::P2p(*peer)),
                     Target::Address(_) => address.clone(),
                 };
-                let error = error.clone().filter(|_| !connected);
+                let error = if connected { None } else { error.clone() };
                 infos.push(BootstrapInfo { address: address.to_string(), connected, error });
             }
         }

@@ -89,8 +89,11 @@ impl LocalAddresses {
 
     /// Returns the warning for a validator that no probe reaches (N-40).
     pub(crate) fn warning(&self) -> Option<String> {
+        if self.reach != Reach::Unreachable {
+            return None;
+        }
         let direct = self.direct();
-        let address = direct.first().filter(|_| self.reach == Reach::Unreachable)?;
+        let address = direct.first()?;
         Some(format!(
             "other nodes cannot dial this validator at {address}, so validators that it cannot dial need a relay; \
              open or forward that port for TCP and UDP, or correct network.external (NETWORK.md)"
@@ -123,12 +126,17 @@ impl LocalAddresses {
     /// Notes that a peer at `remote` sees this node at `observed`.
     pub(in crate::network) fn observe(&mut self, peer: PeerId, remote: &Multiaddr, observed: &Multiaddr) {
         // A peer that is connected through a circuit observes the relay's address, not ours.
-        let Some(observed) = ip(observed).filter(|_| !is_circuit(observed)) else { return };
+        if is_circuit(observed) {
+            return;
+        }
+        let Some(observed) = ip(observed) else { return };
         if is_public(observed) {
             self.is_on_internet = true;
             self.reports.insert(peer, Report { witness: subnet(remote), observed });
             self.confirm();
-        } else if let Some(range) = private_range(observed).filter(|_| !ip(remote).is_some_and(is_public)) {
+        } else if let Some(range) = private_range(observed)
+            && !ip(remote).is_some_and(is_public)
+        {
             // Both ends are private, so this node shares a private network with peers, and may dial addresses in it. A
             // container engine's gateway makes public peers look private too, but those observe a public address.
             self.ranges.insert(range);
@@ -161,8 +169,8 @@ impl LocalAddresses {
     /// Returns the addresses to announce, the most useful first (N-34).
     pub(crate) fn announced(&self) -> Vec<Multiaddr> {
         let needs_relay = self.is_hidden() || self.reach == Reach::Unreachable;
-        let circuits = self.circuits.iter().filter(|_| needs_relay).cloned();
-        circuits.chain(self.direct()).take(ANNOUNCED_ADDRESSES_MAX).collect()
+        let circuits = if needs_relay { self.circuits.clone() } else { Vec::new() };
+        circuits.into_iter().chain(self.direct()).take(ANNOUNCED_ADDRESSES_MAX).collect()
     }
 
     /// Returns the addresses at which other nodes can try to dial this one, the most useful first.

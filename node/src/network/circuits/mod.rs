@@ -56,8 +56,8 @@ impl Circuits {
 
     /// Notes whether a node of this network can be a relay of this one.
     pub(super) fn on_identified(&mut self, manager: &PeerManager, peer: PeerId, info: &identify::Info) {
-        let place = relay_place(manager, peer).filter(|_| info.protocols.contains(&HOP_PROTOCOL_NAME));
-        let circuit = place.map(|place| place.with(Protocol::P2p(peer)).with(Protocol::P2pCircuit));
+        let address = if info.protocols.contains(&HOP_PROTOCOL_NAME) { relay_address(manager, peer) } else { None };
+        let circuit = address.map(|address| address.with(Protocol::P2p(peer)).with(Protocol::P2pCircuit));
         self.reservations.offer(peer, circuit.filter(|circuit| circuit.len() <= ANNOUNCED_ADDRESS_BYTES_MAX));
     }
 
@@ -109,7 +109,9 @@ impl Circuits {
         self.dial_directly(manager, now);
         let own = &mut manager.book.own;
         own.circuits = self.reservations.circuits();
-        if let Some(reach) = self.reservations.reach(now).filter(|_| !own.is_hidden()) {
+        if !own.is_hidden()
+            && let Some(reach) = self.reservations.reach(now)
+        {
             match (std::mem::replace(&mut own.reach, reach), own.warning()) {
                 (Reach::Unreachable, None) => tracing::info!("other nodes can dial this validator again"),
                 (Reach::Unknown | Reach::Reachable, Some(warning)) => tracing::warn!("{warning}"),
@@ -159,13 +161,13 @@ impl Circuits {
 /// Returns the address at which other validators can dial a peer, if it is fit to be a relay.
 ///
 /// Only a dial shows that a peer can be reached, but the operator vouches for reserved peers.
-fn relay_place(manager: &PeerManager, peer: PeerId) -> Option<Multiaddr> {
+fn relay_address(manager: &PeerManager, peer: PeerId) -> Option<Multiaddr> {
     let known = manager.peers.get(&peer).filter(|known| !known.is_relayed())?;
     let dialled = (known.proof == Proof::Dialled).then(|| split_peer(known.address.clone()).0);
     let is_proved = dialled.as_ref().is_some_and(|address| manager.book.own.is_for_all(address));
     if !is_proved && !manager.is_reserved(&peer) {
         return None;
     }
-    let places = dialled.into_iter().chain(manager.book.addresses(peer)).filter(|address| !is_circuit(address));
-    places.min_by_key(|address| (is_loopback(address), is_private(address)))
+    let direct = dialled.into_iter().chain(manager.book.addresses(peer)).filter(|address| !is_circuit(address));
+    direct.min_by_key(|address| (is_loopback(address), is_private(address)))
 }

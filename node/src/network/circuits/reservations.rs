@@ -76,7 +76,9 @@ impl Reservations {
     /// Ends the reservation of a listener. Its relay is asked again after a growing pause.
     pub(super) fn ended(&mut self, listener: ListenerId, now: Instant) {
         self.asked.retain(|peer, reservation| {
-            if let Some(relay) = self.relays.get_mut(peer).filter(|_| reservation.listener == listener) {
+            if reservation.listener == listener
+                && let Some(relay) = self.relays.get_mut(peer)
+            {
                 let pause = Duration::from_secs(2_u64.saturating_pow(relay.failures));
                 relay.retry_at = Some(now + pause.min(Duration::from_millis(RESERVE_PAUSE_MS_MAX)));
                 relay.failures = relay.failures.saturating_add(1);

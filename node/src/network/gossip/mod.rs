@@ -85,11 +85,12 @@ impl Gossip {
     /// Publishes a message with the gossipsub of its topic.
     pub(super) fn publish(&mut self, gossipsub: &mut Gossipsub, manager: &PeerManager, topic: Topic, bytes: Vec<u8>) {
         let name = self.topics.iter().find(|(_, each)| *each == topic).map(|(name, _)| name.clone());
-        let Some(name) = name.filter(|_| bytes.len() <= GOSSIP_BYTES_MAX) else {
+        let Some(name) = name else { return }; // `topics` has every topic
+        if bytes.len() > GOSSIP_BYTES_MAX {
             tracing::error!(?topic, bytes = bytes.len(), "a message is too large to be gossiped");
             self.counters.publish_failed.inc();
             return;
-        };
+        }
         let validators = manager.validators.load();
         let is_empty_proposal = topic == Topic::Blocks && is_direct(&bytes);
         let are_first_payments = topic == Topic::Transactions && manager.is_validating();
@@ -140,12 +141,13 @@ impl Gossip {
     ) {
         let has_payments = self.verdicts.has_payments(id);
         let Some(message) = self.verdicts.take(id) else { return };
-        manager.subscribers.charge(if verdict == Verdict::Accept { message.2 } else { 0 });
+        let (_, from, bytes) = message;
+        manager.subscribers.charge(if verdict == Verdict::Accept { bytes } else { 0 });
         match verdict {
             Verdict::Accept if has_payments => self.forward_payments(main, manager, &message),
             Verdict::Accept if self.delivered == Some(id) => report_verdict(main, &message, Verdict::Ignore),
             Verdict::Accept => {
-                let is_recipient = |peer: &PeerId| manager.passes_gossip(peer, Some(&message.1));
+                let is_recipient = |peer: &PeerId| manager.passes_gossip(peer, Some(&from));
                 with_recipients(main, is_recipient, |main| report_verdict(main, &message, verdict));
             }
             verdict => report_verdict(main, &message, verdict),
@@ -155,7 +157,7 @@ impl Gossip {
     /// Forwards valid payments, unless their sender has reached all peers (N-43).
     fn forward_payments(&self, main: &mut Gossipsub, manager: &PeerManager, message: &Waiting) {
         let validators = manager.validators.load();
-        let from = &message.1;
+        let (_, from, _) = message;
         // If the sender has sent the payments to all our peers itself, forwarding would only add duplicates. Check
         // peers outside the mesh too, since gossipsub does not even advertise a message that we ignore.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);

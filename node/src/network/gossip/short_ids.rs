@@ -133,7 +133,9 @@ impl ShortIds {
         let mut found = Vec::new();
         // An unknown id makes this bundle fail, but read on anyway: later entries may carry full values, which must be
         // remembered because the next bundles name them by short ids.
-        while let Some((&first, tail)) = rest.split_first().filter(|_| found.len() <= VOTES_PER_BATCH_MAX) {
+        while found.len() <= VOTES_PER_BATCH_MAX
+            && let Some((&first, tail)) = rest.split_first()
+        {
             let value;
             (value, rest) = if first & FULL == 0 {
                 let (&[low, a, b, c, d], tail) = tail.split_first_chunk()?;

@@ -75,7 +75,11 @@ impl PeerManager {
     /// Handles a failed dial, also of another behaviour, and one that never started.
     pub(crate) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let was_sent = !matches!(error, DialError::NoAddresses | DialError::Denied { .. });
-        let target = self.dials.remove(&id).map(|(target, _)| target).or(peer.filter(|_| was_sent).map(Target::Peer));
+        let target = match self.dials.remove(&id) {
+            Some((target, _)) => Some(target),
+            None if was_sent => peer.map(Target::Peer),
+            None => None,
+        };
         // libp2p has skipped this dial because the peer is connected or being dialled already. That is no failure.
         let waits = matches!(error, DialError::DialPeerConditionFalse(_));
         // Nor is it a failure if a direct dial misses a peer that is connected through a relay; that is expected.

@@ -87,7 +87,7 @@ impl PeerManager {
                 other_paths: u8::try_from(others).unwrap_or(u8::MAX).min(PATHS_MIN),
                 is_full: peer.inbound && peer.slot != Slot::Held,
                 offer: breaks.map_or(Offer::Nothing, |_| self.subscribers.offer(id, peer.role != Role::Stranger)),
-                feed: breaks.filter(|_| self.subscribers.is_served(id)),
+                feed: if self.subscribers.is_served(id) { breaks } else { None },
                 is_lean,
                 is_off_mesh: is_off_mesh && !self.is_reserved(id),
                 wants_announcements: peer.owes_announcements,

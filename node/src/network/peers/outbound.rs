@@ -86,9 +86,11 @@ impl PeerManager {
 
         // Pinned peers are always redialled, and never closed as surplus. Without discovery, the node learns of no
         // other peers, so its bootstrap peers are pinned too.
-        let fixed = self.book.bootstrap_peers().filter(|_| !self.config.discovery);
         let added = self.book.added().map(|(peer, _)| peer);
-        let pinned: HashSet<PeerId> = added.chain(self.extras.reserved.iter().copied()).chain(fixed).collect();
+        let mut pinned: HashSet<PeerId> = added.chain(self.extras.reserved.iter().copied()).collect();
+        if !self.config.discovery {
+            pinned.extend(self.book.bootstrap_peers());
+        }
         pinned.iter().chain(&self.seeking.lost.clone()).for_each(|peer| self.try_peer(*peer, true, now));
         if is_urgent || self.seeking.refusals.is_over(now) {
             self.add_paths(room.max(usize::from(is_urgent)), is_urgent, now);

@@ -186,7 +186,9 @@ impl Peer {
     pub(super) fn remove_link(&mut self, link: ConnectionId) -> bool {
         let was_replaced = self.links.remove(link) && self.is_member();
         self.told = None;
-        if let Some(address) = self.links.oldest_circuit().filter(|_| self.is_relayed()) {
+        if self.is_relayed()
+            && let Some(address) = self.links.oldest_circuit()
+        {
             self.address = address.clone();
         }
         was_replaced

@@ -181,7 +181,10 @@ impl Upstreams {
         let pairs = [(first.peer, second.peer), (second.peer, first.peer)];
         let Some((worst, id, other)) = pairs.into_iter().filter_map(ranked).max() else { return };
         let is_replaced = match self.best(peers, Some(other), own) {
-            None => worst.faults.0 && self.is_choosy(peers, own),
+            None => {
+                let (lacks_route, _) = worst.faults;
+                lacks_route && self.is_choosy(peers, own)
+            }
             Some((best, _)) if best.faults < worst.faults => true,
             Some((best, new)) => {
                 // Replace a working upstream only if no votes can be missed: the other upstream must already be a

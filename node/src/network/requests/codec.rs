@@ -102,7 +102,7 @@ impl request_response::Codec for BytesCodec {
     {
         let Answer { body, permits: _permits, transfer } = answer;
         let bytes = framed(&[], body, RESPONSE_BYTES_MAX)?;
-        let long = transfer.filter(|_| bytes.len() > PROGRESS_BYTES);
+        let long = if bytes.len() > PROGRESS_BYTES { transfer } else { None };
         let steps = if long.is_some() { PROGRESS_STEPS_WRITTEN } else { 1 };
         for piece in bytes.chunks(PROGRESS_BYTES * steps as usize) {
             by(Instant::now() + STEP_TIME * steps, io.write_all(piece)).await?;
@@ -158,9 +158,9 @@ async fn read_body<T: AsyncRead + Unpin + Send>(
 
 /// Returns `body` behind `kind` and its length.
 fn framed(kind: &[u8], mut body: Vec<u8>, max: usize) -> io::Result<Vec<u8>> {
-    let prefix = u32::try_from(body.len()).ok().filter(|_| body.len() <= max);
-    let Some(prefix) = prefix else {
-        return Err(too_long(body.len(), max));
+    let prefix = match u32::try_from(body.len()) {
+        Ok(prefix) if body.len() <= max => prefix,
+        _ => return Err(too_long(body.len(), max)),
     };
     // Shifting the body to prepend the header is cheaper than a second write, which would be a frame of its own.
     body.splice(0..0, kind.iter().copied().chain(prefix.to_le_bytes()));

@@ -65,7 +65,9 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        if let Some(stream) = self.inner.take().filter(|_| self.is_closed && !self.is_read)
+        if self.is_closed
+            && !self.is_read
+            && let Some(stream) = self.inner.take()
             && let Ok(runtime) = Handle::try_current()
         {
             runtime.spawn(async move {

@@ -74,7 +74,7 @@ fn direct(keypair: &Keypair, quic: Quic) -> Result<Boxed<(PeerId, StreamMuxerBox
 /// Fails the dial of an address at which another node answers. The swarm checks only the first
 /// connection of a dial, so such an address would keep all others from being used (N-18).
 fn check_peer<M>(own: PeerId, (found, muxer): (PeerId, M), endpoint: &ConnectedPoint) -> io::Result<(PeerId, M)> {
-    let wanted = split_peer(endpoint.get_remote_address().clone()).1.filter(|_| endpoint.is_dialer());
+    let wanted = if endpoint.is_dialer() { split_peer(endpoint.get_remote_address().clone()).1 } else { None };
     match wanted {
         Some(_) if found == own => Err(io::Error::other("this node itself answers there")),
         Some(wanted) if found != wanted => Err(io::Error::other(format!("the node there has the peer id {found}"))),

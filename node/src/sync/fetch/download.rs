@@ -133,35 +133,42 @@ impl Download {
     async fn fetch_parts(self: &Arc<Self>) -> Result<(), SnapshotError> {
         let parts = self.missing.count();
         let begin = Instant::now();
-        let mut reported = Instant::now();
-        let mut progress = (Instant::now(), self.missing.stage());
+        let mut reported_at = Instant::now();
+        let mut last_missing = parts;
+        let mut last_part_at = Instant::now();
+        let mut last_stage = self.missing.stage();
+        let mut advanced_at = Instant::now();
         let mut asked = HashSet::new();
         let mut refused = Vec::new();
         let mut workers = JoinSet::new();
-        let mut last_part = (Instant::now(), parts);
         loop {
             let missing = self.missing.count();
-            let now = self.progress(parts, missing);
-            self.fetcher.view().fetching.store(Some(Arc::new(now)));
+            let progress = self.progress(parts, missing);
+            self.fetcher.view().fetching.store(Some(Arc::new(progress)));
             if missing == 0 {
                 return Ok(());
             }
             self.check_needed()?;
-            if missing != last_part.1 {
-                last_part = (Instant::now(), missing);
-            } else if last_part.0.elapsed() >= self.limits.part_time {
+            // Give up if no part is completed for long, since a dishonest peer could send pieces forever. Give up
+            // sooner if the download does not advance at all, or if peers have deleted this snapshot.
+            if missing != last_missing {
+                last_missing = missing;
+                last_part_at = Instant::now();
+            } else if last_part_at.elapsed() >= self.limits.part_time {
                 return Err(SnapshotError::Incomplete);
             }
-            if self.missing.stage() != progress.1 {
-                progress = (Instant::now(), self.missing.stage());
+            if self.missing.stage() != last_stage {
+                last_stage = self.missing.stage();
+                advanced_at = Instant::now();
             } else if self.is_replaced.load(Ordering::Relaxed)
-                || progress.0.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX)
+                || advanced_at.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX)
             {
                 return Err(SnapshotError::Incomplete);
             }
-            if reported.elapsed() >= REPORT_INTERVAL {
-                reported = Instant::now();
-                tracing::info!(target: LOG_TARGET, height = %now.height, "{}", progress_text(&now, begin.elapsed(), last_part.0.elapsed()));
+            if reported_at.elapsed() >= REPORT_INTERVAL {
+                reported_at = Instant::now();
+                let text = progress_text(&progress, begin.elapsed(), last_part_at.elapsed());
+                tracing::info!(target: LOG_TARGET, height = %progress.height, "{text}");
             }
             let mut peers = self.fetcher.peers();
             peers.retain(|peer| !asked.contains(peer));

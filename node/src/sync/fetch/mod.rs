@@ -90,33 +90,37 @@ impl Fetcher {
         std::future::pending().await
     }
 
-    /// Returns once a snapshot is complete, or the node holds.
+    /// Returns once a snapshot is complete, or the node holds. A node that `is_new` fetches one as soon as it is far
+    /// behind. Any other does so only after it has waited in vain for its next block.
     async fn fetch_when_needed(self: &Arc<Self>, mut is_new: bool) {
         let view = self.view();
         let mut attempts = 0;
         let mut limits = Limits::first(&view.genesis);
-        let mut last = (Height(0), Instant::now());
+        let mut last_height = Height(0);
+        let mut waiting_since = Instant::now();
         let mut was_abandoned = false;
-        let mut reported_at = None;
+        let mut warned_at_height = None;
         while view.catch_up.hold.load().is_none() {
             let height = view.state.load().height;
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
             // A node can be stuck without being far behind: peers that started from a snapshot lack all earlier blocks.
             // `lacks_source` means that every peer that is ahead has said that it lacks our next block.
             let lacks_source = view.catch_up.lacks_source.load(Ordering::Relaxed);
-            if height != last.0 || !(view.is_far_behind() || lacks_source) {
-                last = (height, Instant::now());
+            if height != last_height || !(view.is_far_behind() || lacks_source) {
+                last_height = height;
+                waiting_since = Instant::now();
                 view.catch_up.lacks_room.store(false, Ordering::Relaxed);
             }
             // The full limit leaves time for a slow block request to finish. If all peers have said that they lack the
             // block, no request is under way, so half is enough.
             let time_limit = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
-            if !(is_new && view.is_far_behind() || last.1.elapsed() >= time_limit) {
+            let needs_snapshot = (is_new && view.is_far_behind()) || waiting_since.elapsed() >= time_limit;
+            if !needs_snapshot {
                 sleep(if is_new { LOOK_INTERVAL } else { self.blockless_max / 5 }).await;
                 continue;
             }
             let stuck_at = (!is_new).then_some(height);
-            if stuck_at.is_some() && reported_at.replace(height) != stuck_at {
+            if stuck_at.is_some() && warned_at_height.replace(height) != stuck_at {
                 tracing::warn!(%height, "no peer has the next block; fetching a snapshot, which leaves a gap after the local blocks");
             }
             let begin = Instant::now();
@@ -135,7 +139,7 @@ impl Fetcher {
                     view.prefers_snapshot.store(false, Ordering::Relaxed);
                     limits = limits.after_failure(begin.elapsed());
                     was_abandoned = true;
-                    last.1 = Instant::now();
+                    waiting_since = Instant::now();
                 }
             }
             view.fetching.store(None);
@@ -259,7 +263,7 @@ impl Fetcher {
 /// which could always offer the highest block and never deliver. So the choice among those is random, as is
 /// every choice after an abandoned download. (Of equal offers, `max_by_key` takes the last.)
 fn choose<T>(offers: Vec<T>, regular_height: impl Fn(&T) -> Option<Height>, was_abandoned: bool) -> Option<T> {
-    offers.into_iter().max_by_key(|offer| regular_height(offer).filter(|_| !was_abandoned))
+    offers.into_iter().max_by_key(|offer| if was_abandoned { None } else { regular_height(offer) })
 }
 
 #[cfg(test)]

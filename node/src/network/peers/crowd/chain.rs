@@ -130,10 +130,13 @@ impl World {
         let now = self.now();
         let is_missing = |other: &usize| *other != node && !self.nodes[node].links.contains_key(other);
         let missing: Vec<usize> = (0..self.validators()).filter(is_missing).collect();
-        for other in missing.iter().filter(|_| node < self.weights.len()) {
-            let (id, address) = (self.nodes[*other].manager.own, self.nodes[*other].address.clone());
-            if !self.nodes[node].manager.dials.values().any(|(target, _)| *target == super::super::Target::Peer(id)) {
-                self.nodes[node].manager.dial(id, vec![address], now);
+        if node < self.validators() {
+            for other in &missing {
+                let (id, address) = (self.nodes[*other].manager.own, self.nodes[*other].address.clone());
+                if !self.nodes[node].manager.dials.values().any(|(target, _)| *target == super::super::Target::Peer(id))
+                {
+                    self.nodes[node].manager.dial(id, vec![address], now);
+                }
             }
         }
         let Node { manager, height, started, block_at, .. } = &self.nodes[node];

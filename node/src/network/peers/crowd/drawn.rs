@@ -84,8 +84,9 @@ impl Trial {
         for number in 0..sentries.end {
             world.declare(vary(Kind { is_hidden: number < validators && !sentries.is_empty(), ..PUBLIC }, &mut rng));
         }
-        for validator in (0..validators).filter(|_| !sentries.is_empty()) {
-            let own = [0, 1].map(|place| sentries.start + (2 * validator + place) % sentries.len());
+        let hidden_validators = if sentries.is_empty() { 0 } else { validators };
+        for validator in 0..hidden_validators {
+            let own = [0, 1].map(|offset| sentries.start + (2 * validator + offset) % sentries.len());
             world.nodes[validator].reserved = (0..validators).filter(|other| *other != validator).chain(own).collect();
             own.into_iter().for_each(|sentry| world.nodes[sentry].reserved.push(validator));
         }
@@ -119,7 +120,10 @@ impl Trial {
     /// Returns the upstream through which a node claims its hops, unless it is a root.
     fn next_hop(&self, node: usize) -> Option<usize> {
         let own = &self.world.nodes[node];
-        let hops = own.claimed_hops().filter(|_| own.is_running() && !own.kind.is_old && !own.manager.is_root())?;
+        if !own.is_running() || own.kind.is_old || own.manager.is_root() {
+            return None;
+        }
+        let hops = own.claimed_hops()?;
         let is_next =
             |peer: &usize| own.manager.peers.get(&self.world.id(*peer)).is_some_and(|it| it.hops == Some(hops - 1));
         self.world.upstreams(node).into_iter().find(is_next)
@@ -254,7 +258,8 @@ impl Trial {
             }
         }
         // In half of the faults, a follower also restarts, and knows only its bootstrap peers and saved peers.
-        let restarted = self.followers().choose(&mut self.rng).copied().filter(|_| is_hard);
+        let drawn = self.followers().choose(&mut self.rng).copied();
+        let restarted = if is_hard { drawn } else { None };
         if let Some(follower) = restarted {
             self.trace(|| format!("{follower} restarts"));
             self.world.stop(follower);

@@ -217,8 +217,9 @@ impl World {
 
     /// Returns whether two nodes have a connection that carries data.
     pub fn carries(&self, one: usize, other: usize) -> bool {
-        let link = |node: usize, peer| self.nodes[node].links.get(&peer).filter(|_| self.nodes[node].is_running());
-        link(one, other).is_some() && link(one, other) == link(other, one) && !self.is_cut(one, other)
+        let link = |node: usize, peer| self.nodes[node].links.get(&peer);
+        let are_running = self.nodes[one].is_running() && self.nodes[other].is_running();
+        are_running && link(one, other).is_some() && link(one, other) == link(other, one) && !self.is_cut(one, other)
     }
 
     fn schedule(&mut self, delay_ms: u64, node: usize, peer: usize, event: Event) {
