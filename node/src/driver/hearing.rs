@@ -62,7 +62,7 @@ pub(super) struct GapDetector {
     /// The peers that have sent votes for the latest blocks, each with our tip at that time.
     relays: BTreeMap<PeerTag, Height>,
     /// Last time at which a peer had no block that this node lacked, besides one that may be on its way.
-    level_at: Time,
+    in_sync_at: Time,
 }
 
 impl GapDetector {
@@ -77,7 +77,7 @@ impl GapDetector {
             sources: BTreeMap::new(),
             has_weak_quorum: false,
             relays: BTreeMap::new(),
-            level_at: Time(0),
+            in_sync_at: Time(0),
         }
     }
 
@@ -87,7 +87,7 @@ impl GapDetector {
 
     pub fn note_status(&mut self, peer_tip: Height, own_tip: Height, now: Time) {
         if peer_tip <= own_tip.next() {
-            self.level_at = now;
+            self.in_sync_at = now;
         }
     }
 
@@ -103,7 +103,7 @@ impl GapDetector {
         let is_unbroken = self.renew_sources(now, engine.chain_state(), engine.has_gap());
         self.publish_sources(now);
         if self.is_needed_for_finality(engine) {
-            (self.obstacle, self.cause, self.level_at) = (None, None, now);
+            (self.obstacle, self.cause, self.in_sync_at) = (None, None, now);
             return self.set_hearing(now, engine, true);
         }
         let position = self.directory.view().swarm.position.load_full();
@@ -220,7 +220,7 @@ impl GapDetector {
         let is_tip_new = state.height.0 > 0 && tip_age_ms <= view.new_block_age_ms_max().max(BEHIND_MS_MAX);
         if !is_tip_new && !peer_heights.is_caught_up(state.height, false) {
             Some(GapCause::Behind)
-        } else if self.level_at.plus_ms(SILENCE_MS_MAX) < now && tip_age_ms > SILENCE_MS_MAX {
+        } else if self.in_sync_at.plus_ms(SILENCE_MS_MAX) < now && tip_age_ms > SILENCE_MS_MAX {
             Some(GapCause::Silence)
         } else {
             let is_heard = self.has_weak_quorum || state.validators.has_honest(Heard::directly(view).weight);

@@ -84,7 +84,7 @@ pub(crate) struct Extras {
     pub(crate) keeps_other_peers: bool,
     /// Further addresses to listen on. The node starts without those that the machine cannot bind.
     pub(crate) optional_listen: Vec<Multiaddr>,
-    /// Peers that always have a place, and whose addresses are not passed on (N-41). They must be
+    /// Peers that always have a slot, and whose addresses are not passed on (N-41). They must be
     /// bootstrap peers too.
     pub(crate) reserved: HashSet<PeerId>,
     /// Whether the node connects to no other peers, and hides its addresses.

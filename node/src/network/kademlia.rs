@@ -1,6 +1,6 @@
 //! libp2p's Kademlia for peer discovery, without dials of its own (`SPEC.md` N-18).
 //!
-//! A lookup would connect to dozens of nodes, take a place at each, and ignore their refusals. Here it asks only
+//! A lookup would connect to dozens of nodes, take a slot at each, and ignore their refusals. Here it asks only
 //! connected peers. The nodes that they name are reported instead, and the peer manager dials as many as it needs.
 
 use super::config::NetworkConfig;

@@ -27,12 +27,12 @@ impl Missing {
     }
 
     /// Returns a value that changes whenever the download advances. The part with a large genesis takes minutes on a
-    /// slow line, so pieces count too. They are unchecked, so only a new maximum does.
+    /// slow link, so pieces count too. They are unchecked, so only a new maximum does.
     pub(super) fn stage(&self) -> (usize, u32) {
         (self.count(), self.depth.load(Ordering::Relaxed))
     }
 
-    /// Returns the next part to fetch, if there is one. Only an idle peer gets that of another, since copies share our line.
+    /// Returns the next part to fetch, if any. Only an idle peer gets that of another, since copies share our link.
     fn begin(&self, is_idle: bool) -> Option<u8> {
         let mut missing = lock(&self.parts);
         let (part, fetched_by) = missing

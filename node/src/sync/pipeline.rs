@@ -1,4 +1,4 @@
-//! Keeps enough requests to one peer in flight to fill the line (`SPEC.md` N-45).
+//! Keeps enough requests to one peer in flight to fill the link (`SPEC.md` N-45).
 
 use super::SnapshotRequests;
 use crate::bounds::{PIECE_INTERVAL_MS, REQUESTS_PER_PEER_MAX};

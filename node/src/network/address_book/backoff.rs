@@ -7,7 +7,7 @@ use crate::bounds::{REDIAL_FIRST_MS, REDIAL_MAX_MS};
 use std::time::{Duration, Instant};
 
 /// First and longest wait after a refusal for a node that lacks paths, in milliseconds.
-const NEEDY_WAITS_MS: (u64, u64) = (2_000, 30_000);
+const URGENT_WAITS_MS: (u64, u64) = (2_000, 30_000);
 /// First and longest wait after a refusal for any other node, in milliseconds.
 const PATIENT_WAITS_MS: (u64, u64) = (60_000, 3_600_000);
 
@@ -66,7 +66,7 @@ impl Backoff {
 
 /// The outcome of the last attempt to connect with a peer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Setback {
+pub(super) struct PeerBackoff {
     pub(super) at: Instant,
     pub(super) is_refusal: bool,
     /// End of the wait for a node that lacks paths.
@@ -75,7 +75,7 @@ pub(super) struct Setback {
     pub(super) late: Instant,
 }
 
-impl Setback {
+impl PeerBackoff {
     pub(super) fn loss(short_stays: u32, at: Instant, chance: f64) -> Self {
         let soon = at + pause(short_stays.saturating_sub(1), chance);
         Self { at, is_refusal: false, soon, late: soon }
@@ -92,10 +92,10 @@ impl Setback {
 
     pub(super) fn refusal(short_stays: u32, at: Instant, chance: f64) -> Self {
         let after = |waits| at + doubled(waits, short_stays.saturating_sub(1), chance);
-        Self { at, is_refusal: true, soon: after(NEEDY_WAITS_MS), late: after(PATIENT_WAITS_MS) }
+        Self { at, is_refusal: true, soon: after(URGENT_WAITS_MS), late: after(PATIENT_WAITS_MS) }
     }
 
-    pub(super) fn is_over(&self, is_needy: bool, now: Instant) -> bool {
-        now >= if is_needy { self.soon } else { self.late }
+    pub(super) fn is_over(&self, lacks_peers: bool, now: Instant) -> bool {
+        now >= if lacks_peers { self.soon } else { self.late }
     }
 }

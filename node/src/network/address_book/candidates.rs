@@ -18,7 +18,7 @@ pub(in crate::network) struct Candidate {
     /// The subnet of its first address.
     pub(in crate::network) subnet: Option<IpAddr>,
     /// Number of failed dials and short connections in a row.
-    pub(in crate::network) setbacks: u32,
+    pub(in crate::network) failed_attempts: u32,
     /// End of the last attempt to connect with it.
     pub(in crate::network) tried_at: Option<Instant>,
     pub(in crate::network) has_worked: bool,
@@ -29,7 +29,7 @@ pub(in crate::network) struct Candidate {
 }
 
 impl Known {
-    const fn setbacks(&self) -> u32 {
+    const fn failed_attempts(&self) -> u32 {
         self.failures.saturating_add(self.short_stays)
     }
 }
@@ -56,8 +56,8 @@ impl AddressBook {
             Some(Candidate {
                 peer,
                 subnet: subnet(first),
-                setbacks: known.setbacks(),
-                tried_at: known.setback.map(|setback| setback.at),
+                failed_attempts: known.failed_attempts(),
+                tried_at: known.backoff.map(|backoff| backoff.at),
                 has_worked: known.worked_at.is_some(),
                 is_entrance: known.is_bootstrap() || known.is_relay,
                 weight: known.weight,
@@ -83,15 +83,15 @@ impl AddressBook {
     }
 
     /// Returns whether a peer is known, has no scheduled dial, and its wait is over.
-    pub(in crate::network) fn is_rested(&self, peer: &PeerId, is_needy: bool, now: Instant) -> bool {
+    pub(in crate::network) fn is_backoff_over(&self, peer: &PeerId, lacks_peers: bool, now: Instant) -> bool {
         let idle = self.get(peer).filter(|known| known.next_dial.is_none());
-        idle.is_some_and(|known| known.setback.is_none_or(|setback| setback.is_over(is_needy, now)))
+        idle.is_some_and(|known| known.backoff.is_none_or(|backoff| backoff.is_over(lacks_peers, now)))
     }
 
     /// Returns whether even the short wait after a peer's refusal still lasts.
     pub(in crate::network) fn is_refusing(&self, peer: &PeerId, now: Instant) -> bool {
-        let setback = self.get(peer).and_then(|known| known.setback);
-        setback.is_some_and(|setback| setback.is_refusal && now < setback.soon)
+        let backoff = self.get(peer).and_then(|known| known.backoff);
+        backoff.is_some_and(|backoff| backoff.is_refusal && now < backoff.soon)
     }
 
     /// Returns whether a peer was [asked for](Self::wanted), and has not refused since.
@@ -100,11 +100,11 @@ impl AddressBook {
     }
 
     /// Returns the number of failed dials and short connections in a row.
-    pub(in crate::network) fn setbacks(&self, peer: &PeerId) -> u32 {
-        self.get(peer).map_or(0, Known::setbacks)
+    pub(in crate::network) fn failed_attempts(&self, peer: &PeerId) -> u32 {
+        self.get(peer).map_or(0, Known::failed_attempts)
     }
 
-    /// Notes the addresses that another node names for a peer, and returns whether they are news. They replace only
+    /// Notes the addresses that another node names for a peer, and returns whether they are new. They replace only
     /// addresses that have failed.
     pub(in crate::network) fn heard_of(&mut self, peer: PeerId, claimed: Vec<Multiaddr>) -> bool {
         if self.get(&peer).is_some_and(|known| known.failures == 0) {
@@ -154,8 +154,8 @@ impl AddressBook {
     /// Notes that a peer runs at these addresses, which ends the long wait after a failed dial.
     fn runs_at(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) -> &mut Known {
         let known = self.learn(peer, addresses);
-        if let Some(setback) = known.setback.as_mut().filter(|setback| !setback.is_refusal) {
-            setback.late = setback.soon;
+        if let Some(backoff) = known.backoff.as_mut().filter(|backoff| !backoff.is_refusal) {
+            backoff.late = backoff.soon;
         }
         known
     }
@@ -168,8 +168,8 @@ impl AddressBook {
     }
 
     /// Forgets an inbound peer, unless it is vouched for, or that would also end the wait after its refusal.
-    pub(in crate::network) fn forget_visitor(&mut self, peer: &PeerId) {
-        let is_kept = |known: &Known| known.is_vouched_for() || known.setback.is_some_and(|setback| setback.is_refusal);
+    pub(in crate::network) fn forget_inbound(&mut self, peer: &PeerId) {
+        let is_kept = |known: &Known| known.is_vouched_for() || known.backoff.is_some_and(|backoff| backoff.is_refusal);
         if !self.get(peer).is_some_and(is_kept) {
             self.forget(peer);
         }

@@ -16,7 +16,7 @@ pub(crate) use own::{LocalAddresses, Reach};
 
 use super::BootstrapInfo;
 use crate::bounds::{KNOWN_PEERS_MAX, REDIALS_MAX};
-use backoff::Setback;
+use backoff::PeerBackoff;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::collections::HashMap;
@@ -67,7 +67,7 @@ struct Known {
     failures: u32,
     /// Number of connections in a row that ended within seconds.
     short_stays: u32,
-    setback: Option<Setback>,
+    backoff: Option<PeerBackoff>,
     /// Whether the node has asked for this very peer.
     is_wanted: bool,
     /// The weight of the validator that has announced it, as its own node or as its relay. Zero for any other peer.
@@ -266,7 +266,7 @@ impl AddressBook {
         believed
     }
 
-    /// Notes that a new connection at `address` stopped carrying data, as on a line that drops large
+    /// Notes that a new connection at `address` stopped carrying data, as on a link that drops large
     /// packets. The next dial uses the other transport.
     pub(super) fn stalled(&mut self, peer: PeerId, address: Multiaddr) {
         if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
@@ -285,7 +285,7 @@ impl AddressBook {
     /// Schedules a prompt redial of a disconnected peer.
     pub(super) fn lost(&mut self, peer: PeerId, now: Instant, chance: f64) {
         if let Some(known) = self.known.get_mut(&Target::Peer(peer)) {
-            known.next_dial = Some(known.setback.insert(Setback::loss(known.short_stays, now, chance)).soon);
+            known.next_dial = Some(known.backoff.insert(PeerBackoff::loss(known.short_stays, now, chance)).soon);
             self.next = earlier(self.next, known.next_dial);
         }
     }
@@ -297,19 +297,19 @@ impl AddressBook {
         }
     }
 
-    /// Begins the wait for a peer that has no place for this node, or that this node has left to others.
-    pub(super) fn refused(&mut self, peer: PeerId, is_needy: bool, now: Instant, chance: f64) {
+    /// Begins the wait for a peer that has no slot for this node, or that this node has left to others.
+    pub(super) fn refused(&mut self, peer: PeerId, lacks_peers: bool, now: Instant, chance: f64) {
         let Some(known) = self.known.get_mut(&Target::Peer(peer)) else { return };
-        let setback = *known.setback.insert(Setback::refusal(known.short_stays, now, chance));
+        let backoff = *known.backoff.insert(PeerBackoff::refusal(known.short_stays, now, chance));
         known.next_dial = None;
         known.is_wanted = false;
         // A bootstrap address without a peer id, such as a DNS name, may lead to other peers that have a free slot. So
         // a node that lacks peers detaches it from this peer, and dials it anew.
-        let released = known.given.extract_if(.., |given| is_needy && given.is_anonymous).collect();
-        self.schedule_names(released, 0, Some(setback.soon));
+        let released = known.given.extract_if(.., |given| lacks_peers && given.is_anonymous).collect();
+        self.schedule_names(released, 0, Some(backoff.soon));
     }
 
-    /// Records a failed dial. Gives up peers that never answer, unless this node `is_cut_off`: its own line may be down.
+    /// Records a failed dial. Gives up peers that never answer, unless this node `is_cut_off`, and so may be offline.
     pub(super) fn failed(&mut self, target: &Target, is_cut_off: bool, now: Instant, chance: f64) {
         let Some(known) = self.known.get_mut(target) else { return };
         known.failures = known.failures.saturating_add(1);
@@ -317,7 +317,7 @@ impl AddressBook {
         known.stalled = None;
         known.hung_up = false;
         let failures = known.failures;
-        let next_dial = Some(known.setback.insert(Setback::failure(failures, now, chance)).soon);
+        let next_dial = Some(known.backoff.insert(PeerBackoff::failure(failures, now, chance)).soon);
         known.next_dial = next_dial;
         self.next = earlier(self.next, next_dial);
         // A bootstrap address without a peer id, such as a `/dnsaddr` name, may lead to other peers by now. So detach
@@ -420,7 +420,7 @@ impl AddressBook {
     pub(super) fn awake(&mut self, now: Instant) {
         for known in self.known.values_mut() {
             known.failures = 0;
-            known.setback = None;
+            known.backoff = None;
             known.next_dial = (known.is_bootstrap() || known.is_wanted).then_some(now);
         }
         self.next = Some(now);

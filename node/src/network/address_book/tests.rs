@@ -50,7 +50,7 @@ fn a_node_that_takes_part_again_may_dial_everybody_it_knew_at_once() {
     assert!(book.due(now, |_| false).is_empty());
     book.awake(now);
     assert_eq!(book.due(now, |_| false).len(), 1);
-    assert!(book.is_rested(&other, false, now));
+    assert!(book.is_backoff_over(&other, false, now));
     assert!(book.due(later(now, 60_000), |_| false).is_empty(), "once");
 }
 
@@ -151,7 +151,7 @@ fn peers_that_are_connected_or_blocked_are_not_dialled() {
     assert!(book.due(now, |each| *each == peer).is_empty());
 }
 
-/// Regression test: a node whose line came up late had forgotten all saved peers by then.
+/// Regression test: a node whose link came up late had forgotten all saved peers by then.
 #[test]
 fn a_node_without_peers_forgets_none_n_18() {
     let (peer, now) = (PeerId::random(), Instant::now());
@@ -174,7 +174,7 @@ fn only_a_peer_that_stays_mute_after_its_old_connection_has_ended_counts_n_38() 
     assert_eq!(book.always_mute(), 0);
 }
 
-/// Regression test: on a line that drops large TCP packets, every new connection was TCP again.
+/// Regression test: on a link that drops large TCP packets, every new connection was TCP again.
 #[test]
 fn the_transport_of_a_stalled_connection_is_avoided_until_a_dial_fails_n_18() {
     let (peer, now) = (PeerId::random(), Instant::now());

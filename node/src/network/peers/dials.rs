@@ -15,13 +15,13 @@ const EARLY_STALL_MS: u64 = 60_000;
 
 impl PeerManager {
     /// Returns whether this node and a peer are both validators' nodes, which never refuse each other for long.
-    fn is_colleague(&self, peer: &PeerId) -> bool {
+    fn is_fellow_validator(&self, peer: &PeerId) -> bool {
         self.is_validating() && self.is_validator(peer)
     }
 
     /// Dials a peer unless it is connected, banned or this node, or has just refused this node.
     pub(crate) fn dial(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
-        let must_wait = !self.is_colleague(&peer) && self.book.is_refusing(&peer, now);
+        let must_wait = !self.is_fellow_validator(&peer) && self.book.is_refusing(&peer, now);
         if !self.peers.contains_key(&peer) && !self.is_refused(&peer) && !must_wait {
             self.book.wanted(peer, addresses, now);
             self.make_dials(now);
@@ -101,7 +101,7 @@ impl PeerManager {
 
     /// Leaves it to the reviews whether a peer is dialled again, unless no other could take its place.
     fn release_if_replaceable(&mut self, peer: &PeerId) {
-        if !self.book.is_bootstrap(peer) && !self.book.is_wanted(peer) && !self.is_colleague(peer) {
+        if !self.book.is_bootstrap(peer) && !self.book.is_wanted(peer) && !self.is_fellow_validator(peer) {
             self.book.unschedule(peer);
         }
     }
@@ -111,7 +111,7 @@ impl PeerManager {
         let target = Target::Peer(id);
         let address = split_peer(gone.address.clone()).0;
         let is_short = gone.is_younger_than(2 * VISIT_MS, now);
-        let is_needy = self.is_needy();
+        let lacks_peers = self.lacks_peers();
         let chance = self.rng.random();
         let departure = if self.is_active { gone.departure(now) } else { Departure::Lost };
         self.book.stayed(&id, is_short);
@@ -125,22 +125,22 @@ impl PeerManager {
         match departure {
             // Forget an inbound stranger that had no slot or was never reached by a dial. If we redialled such peers,
             // an attacker could make us dial just by connecting and leaving.
-            _ if gone.is_uninvited() && is_unproven && !self.book.is_wanted(&id) => self.book.forget_visitor(&id),
-            _ if gone.ready && self.is_colleague(&id) => self.book.lost(id, now, chance),
-            _ if self.is_colleague(&id) => self.book.failed(&target, false, now, chance),
+            _ if gone.is_uninvited() && is_unproven && !self.book.is_wanted(&id) => self.book.forget_inbound(&id),
+            _ if gone.ready && self.is_fellow_validator(&id) => self.book.lost(id, now, chance),
+            _ if self.is_fellow_validator(&id) => self.book.failed(&target, false, now, chance),
             Departure::Full => {
                 self.explain(&target, &address, "the node there is full");
                 if !self.peers.values().any(Peer::is_path)
-                    && self.book.setbacks(&id) <= 1
+                    && self.book.failed_attempts(&id) <= 1
                     && self.book.is_bootstrap(&id)
                 {
                     tracing::warn!(%address, "a bootstrap peer is full; trying the nodes that it names, and then it again");
                 }
                 self.seeking.refusals.begin(now, chance);
-                self.book.refused(id, is_needy, now, chance);
+                self.book.refused(id, lacks_peers, now, chance);
             }
-            Departure::HungUp if is_needy || self.is_reserved(&id) => self.book.failed(&target, false, now, chance),
-            Departure::HungUp | Departure::Dismissed => self.book.refused(id, is_needy, now, chance),
+            Departure::HungUp if lacks_peers || self.is_reserved(&id) => self.book.failed(&target, false, now, chance),
+            Departure::HungUp | Departure::Dismissed => self.book.refused(id, lacks_peers, now, chance),
             Departure::Lost if gone.is_uninvited() => self.book.lost(id, now, chance),
             Departure::Lost => {
                 self.seeking.lost.insert(0, id);

@@ -27,8 +27,8 @@ impl PeerManager {
             Some(peer) if peer.is_relayed() && !endpoint.is_relayed() => self.actions.push_back(Action::Disconnect(id)),
             Some(_) => {}
             None => {
-                let mut peer = Peer::new(endpoint, self.role_of(&id), self.lot(&id), now);
-                peer.owes_announcements = self.peers.len() < INFORMANTS || (!peer.inbound && self.is_needy());
+                let mut peer = Peer::new(endpoint, self.role_of(&id), self.tie_breaker(&id), now);
+                peer.owes_announcements = self.peers.len() < INFORMANTS || (!peer.inbound && self.lacks_peers());
                 let needs_slot = peer.is_uninvited();
                 self.peers.insert(id, peer);
                 if needs_slot {
@@ -77,7 +77,8 @@ impl PeerManager {
     /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
     /// that, the identify timeout closes the connection.
     pub(crate) fn on_identified(&mut self, id: PeerId, info: &identify::Info, now: Instant) -> bool {
-        let is_fruitless = self.is_needy() && self.peers.iter().any(|(other, peer)| *other != id && peer.is_lasting());
+        let is_fruitless =
+            self.lacks_peers() && self.peers.iter().any(|(other, peer)| *other != id && peer.is_lasting());
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let remote = split_peer(peer.address.clone()).0;
         if info.protocol_version != self.version {
@@ -151,8 +152,7 @@ impl PeerManager {
             if peer.becomes_ready(now) {
                 self.actions.push_back(Action::Report(Event::PeerReady(*id)));
                 // A validator gossips its address again when it gets its first peer, since the network may have missed
-                // it while we had none. It also does so for a peer of an old release, which has no other way to learn
-                // it.
+                // it while we had none. It also does so for a peer of an old release, which relies on that gossip.
                 if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
                     self.extras.handles.greetings.need_gossip();
                 }

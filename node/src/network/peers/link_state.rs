@@ -21,7 +21,7 @@ pub(in crate::network) struct LinkState {
     pub(super) hops: Option<u8>,
     /// Number of the sender's other paths to the validators, up to [`PATHS_MIN`].
     pub(super) other_paths: u8,
-    /// Whether the sender has no place for the recipient, and will hang up.
+    /// Whether the sender has no slot for the recipient, and will hang up.
     pub(super) is_full: bool,
     pub(super) offer: Offer,
     /// Present while the sender relays to the recipient. It changes whenever the sender may have missed votes (P-10).

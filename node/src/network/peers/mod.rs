@@ -118,7 +118,7 @@ pub(super) struct PeerManager {
     reviewed_at: Instant,
     /// Time of the next review, if an event calls for one before the next tick.
     review_at: Option<Instant>,
-    /// The secret behind [`Self::lot`].
+    /// The secret behind [`Self::tie_breaker`].
     salt: u64,
     rng: StdRng,
     own: PeerId,
@@ -230,7 +230,7 @@ impl PeerManager {
             height: self.extras.handles.reception.height(),
             // An idle chain has no votes between blocks. Allow two intervals, since the first block of an epoch may
             // come one interval late (B-5).
-            patience: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
+            silence_timeout: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
             now,
         };
         let before: Vec<PeerId> = self.upstreams.peers().collect();
@@ -241,7 +241,7 @@ impl PeerManager {
     }
 
     /// Returns a number that breaks ties between peers. It differs between nodes, and no peer can choose a good one.
-    fn lot(&self, peer: &PeerId) -> u64 {
+    fn tie_breaker(&self, peer: &PeerId) -> u64 {
         let mut hasher = DefaultHasher::new();
         (self.salt, peer).hash(&mut hasher);
         hasher.finish()
@@ -296,7 +296,7 @@ impl PeerManager {
         self.is_validator(&self.own)
     }
 
-    /// Returns whether the operator has reserved a place for a peer (N-41).
+    /// Returns whether the operator has reserved a slot for a peer (N-41).
     pub(super) fn is_reserved(&self, peer: &PeerId) -> bool {
         self.extras.reserved.contains(peer)
     }

@@ -4,9 +4,9 @@
 //! should be all validators if they are few, which saves a hop, and otherwise one or two, whose identity no stranger can
 //! fake. A node without a vote closes what it has beyond that, since each connection takes a slot from a newcomer.
 //!
-//! A node with fewer than two paths, or without new blocks, is *needy*. It does not wait long for peers that have failed,
-//! and also dials an *anchor*: a validator, a validator's relay or a bootstrap peer. But on a halted chain every node is
-//! needy, and no dial helps. So each round of dials that is answered in vain doubles the wait for the next.
+//! A node with fewer than two paths, or without new blocks, *lacks peers* (needy, in SPEC). It retries failed peers
+//! sooner, and also dials an *anchor*: a validator, a validator's relay or a bootstrap peer. But on a halted chain that
+//! is every node, and no dial helps. So each round of dials that is answered in vain doubles the wait for the next.
 
 use super::link_state::PATHS_MIN;
 use super::peer::{Handshake, Peer, Role, Slot};
@@ -24,7 +24,7 @@ const OUTBOUND_MAX: usize = PEERS_WANTED + 4;
 /// Age from which a connection may be closed as surplus, in milliseconds. Its peer has shown by then what it delivers.
 const SURPLUS_AGE_MS: u64 = 25_000;
 /// Time after which an unanswered dial no longer keeps the node from trying another peer.
-const DIAL_PATIENCE: Duration = Duration::from_secs(1);
+const NEXT_DIAL_DELAY: Duration = Duration::from_secs(1);
 /// Interval at which a follower tries a validator if it has none, or exchanges a peer that has no route.
 const PATIENT_INTERVAL: Duration = Duration::from_secs(30);
 /// Interval between the searches of a node with enough paths, which keep its address book fresh.
@@ -34,9 +34,9 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 pub(super) struct Seeking {
     pub(super) searches: Backoff,
-    /// The wait after a full peer's refusal. It keeps a node that is not needy from visiting all full nodes in a row.
+    /// The wait after a full peer's refusal. It keeps a node with enough peers from trying all full nodes in a row.
     pub(super) refusals: Backoff,
-    /// The wait of a needy node after a dial was answered. Unanswered dials cost peers nothing, and do not count.
+    /// The wait of a node that lacks peers after an answered dial. Unanswered ones cost peers nothing.
     pub(super) answers: Backoff,
     /// The peers lost since this node last had enough paths, latest first. Their redials do not wait for `answers`.
     pub(super) lost: Vec<PeerId>,
@@ -58,20 +58,20 @@ impl Seeking {
 impl PeerManager {
     /// Returns whether this node must find a further path soon. Peers can claim paths and replay votes, but cannot fake
     /// new blocks. Validators with a third of the weight include one that would send those.
-    pub(super) fn is_needy(&self) -> bool {
+    pub(super) fn lacks_peers(&self) -> bool {
         let is_starved = self.extras.handles.reception.lacks_blocks() && !self.is_root();
         is_starved || self.peers.values().filter(|peer| peer.is_path()).count() < usize::from(PATHS_MIN)
     }
 
     /// Dials and searches for the paths that are missing, or closes one that is surplus.
     pub(super) fn seek_paths(&mut self, now: Instant) {
-        let is_needy = self.is_needy();
-        let is_content = !is_needy && !self.extras.handles.reception.lacks_blocks();
+        let lacks_peers = self.lacks_peers();
+        let is_content = !lacks_peers && !self.extras.handles.reception.lacks_blocks();
         if is_content {
             self.seeking.answers.reset();
             self.seeking.lost.clear();
         }
-        let is_urgent = is_needy && self.seeking.answers.is_over(now);
+        let is_urgent = lacks_peers && self.seeking.answers.is_over(now);
         // Validators have too few slots for all followers. So in a large network, a well-connected follower counts only
         // two of them as paths, and closes the others. A node with reserved peers keeps all: it may be a sentry, whose
         // connections carry a hidden validator's circuits.
@@ -117,7 +117,8 @@ impl PeerManager {
                 self.peers.iter().filter(|(_, peer)| is_outbound(peer) && !peer.is_younger_than(SURPLUS_AGE_MS, now));
             let worst =
                 old.filter(|(id, peer)| is_surplus(id, peer) && !pinned.contains(id)).max_by_key(|(id, peer)| {
-                    (!self.subscribers.is_served(id), peer.hops.is_none(), peer.role != Role::Stranger, peer.lot)
+                    let is_subscriber = self.subscribers.is_served(id);
+                    (!is_subscriber, peer.hops.is_none(), peer.role != Role::Stranger, peer.tie_breaker)
                 });
             if let Some(id) = worst.map(|(id, _)| *id) {
                 self.seeking.replace_at = Some(now + PATIENT_INTERVAL);
@@ -129,7 +130,7 @@ impl PeerManager {
 
     fn may_dial(&self, peer: &PeerId, is_urgent: bool, now: Instant) -> bool {
         !self.peers.contains_key(peer)
-            && self.book.is_rested(peer, is_urgent, now)
+            && self.book.is_backoff_over(peer, is_urgent, now)
             && !self.is_refused(peer)
             && self.admits(peer, false)
             && !self.dials.values().any(|(target, _)| *target == Target::Peer(*peer))
@@ -155,13 +156,13 @@ impl PeerManager {
 
     /// Dials peers that are no validators, until `missing` of them are on their way.
     fn add_paths(&mut self, missing: usize, is_urgent: bool, now: Instant) {
-        let dialling = self.dials.values().filter(|(_, since)| now < *since + DIAL_PATIENCE).count();
+        let dialling = self.dials.values().filter(|(_, since)| now < *since + NEXT_DIAL_DELAY).count();
         let mut subnets = self.subnets();
         for _ in self.greeting(now) + dialling..missing {
-            let rested = self.book.candidates().filter(|it| self.may_dial(&it.peer, is_urgent, now));
-            let best = rested
-                .filter(|it| !self.is_validator(&it.peer))
-                .min_by_key(|it| (it.setbacks, subnets.contains(&it.subnet), !it.has_worked, self.lot(&it.peer)));
+            let dialable = self.book.candidates().filter(|it| self.may_dial(&it.peer, is_urgent, now));
+            let best = dialable.filter(|it| !self.is_validator(&it.peer)).min_by_key(|it| {
+                (it.failed_attempts, subnets.contains(&it.subnet), !it.has_worked, self.tie_breaker(&it.peer))
+            });
             let Some(best) = best else { return };
             subnets.insert(best.subnet);
             self.try_peer(best.peer, is_urgent, now);
@@ -176,7 +177,7 @@ impl PeerManager {
             self.validators.load_full().iter().for_each(|peer| self.try_peer(*peer, false, now));
         }
         let lacks_validator = self.is_distant() && !self.peers.values().any(|peer| peer.role == Role::Validator);
-        let pause = if is_urgent { DIAL_PATIENCE } else { PATIENT_INTERVAL };
+        let pause = if is_urgent { NEXT_DIAL_DELAY } else { PATIENT_INTERVAL };
         let is_due = self.seeking.anchored_at.is_none_or(|at| now >= at + pause) && self.greeting(now) == 0;
         if !is_due || !(is_urgent || lacks_validator) {
             return;
@@ -190,7 +191,8 @@ impl PeerManager {
         // thirds of the weight are online, so a heavy validator is more likely to answer.
         let best = anchors.min_by_key(|it| {
             let weight = if is_urgent { it.weight.max(1) } else { 1 };
-            (it.tried_at, subnets.contains(&it.subnet), (u128::from(self.lot(&it.peer)) << 64) / u128::from(weight))
+            let draw = (u128::from(self.tie_breaker(&it.peer)) << 64) / u128::from(weight);
+            (it.tried_at, subnets.contains(&it.subnet), draw)
         });
         if let Some(best) = best {
             self.seeking.anchored_at = Some(now);

@@ -44,7 +44,7 @@ pub(super) enum Handshake {
 pub(super) enum Slot {
     /// It holds an inbound slot, or needs none.
     Held,
-    /// It is a visitor, and must leave unless it gets a slot by then.
+    /// It has no slot, and must leave unless it gets one by then.
     Temporary { until: Instant },
     /// This node is closing the connection.
     Closing,
@@ -119,7 +119,7 @@ pub(in crate::network) struct Peer {
     pub(super) penalty: u32,
     pub(super) hops: Option<u8>,
     /// A number that breaks ties between peers.
-    pub(super) lot: u64,
+    pub(super) tie_breaker: u64,
     pub(super) links: Links,
     /// Number of topics to which it has subscribed.
     pub(super) topics: usize,
@@ -141,7 +141,7 @@ fn address_of(endpoint: &ConnectedPoint) -> &Multiaddr {
 
 impl Peer {
     /// Creates a peer with the address and direction of its first connection.
-    pub(super) fn new(endpoint: &ConnectedPoint, role: Role, lot: u64, now: Instant) -> Self {
+    pub(super) fn new(endpoint: &ConnectedPoint, role: Role, tie_breaker: u64, now: Instant) -> Self {
         let address = address_of(endpoint).clone();
         // A successful dial proves that anyone can reach the peer, except over QUIC from our listening port. If both
         // sides dial that way at once, they punch a hole through their NATs that works only for them.
@@ -167,7 +167,7 @@ impl Peer {
             role,
             penalty: 0,
             hops: None,
-            lot,
+            tie_breaker,
             links: Links::default(),
             topics: 0,
             agent: String::new(),

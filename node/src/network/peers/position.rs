@@ -10,10 +10,10 @@ use std::time::Instant;
 /// This node's position among its peers, as of the manager's last review.
 #[derive(Debug, Default)]
 pub(crate) struct Position {
-    /// Number of places for inbound peers (N-19).
+    /// Number of slots for inbound peers (N-19).
     pub(crate) places: usize,
     pub(crate) free_places: usize,
-    /// Number of inbound peers that were disconnected for lack of a place.
+    /// Number of inbound peers that were disconnected for lack of a slot.
     pub(crate) turned_away: u64,
     /// Whether this node has no vote, and connects with only a few of the validators.
     pub(crate) is_distant: bool,

@@ -9,7 +9,7 @@ use crate::network::{Bucket, Load, Permit, RequestKind};
 use std::time::Instant;
 
 /// Size of a peer's unread blocks and snapshot pieces from which its next request for them waits, in bytes. Three
-/// full blocks must overlap to fill a long line, since each stream starts slowly.
+/// full blocks must overlap to fill a long link, since each stream starts slowly.
 const DOWNLOAD_UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! Keeps Kademlia's routing table to peers that are connected and can be dialled (`SPEC.md` N-18).
 //!
 //! A newcomer learns of other nodes only from these tables. Most nodes are behind NAT, and would bury the few that
-//! have places. So an inbound peer enters only after a *dial-back* has reached it, as in libp2p's AutoNAT.
+//! have slots. So an inbound peer enters only after a *dial-back* has reached it, as in libp2p's AutoNAT.
 
 use super::peer::{Peer, Proof, Slot};
 use super::{Action, Peers};
@@ -9,7 +9,7 @@ use crate::bounds::CONNECT_TIMEOUT_MS;
 use crate::network::address_book::{is_circuit, split_peer};
 use std::time::{Duration, Instant};
 
-/// Maximum number of dial-backs at once. Further peers wait, the visitors first.
+/// Maximum number of dial-backs at once. Further peers wait, the temporary ones first.
 const DIAL_BACKS_MAX: usize = 64;
 /// Interval between the dial-backs of a peer whose addresses stay the same. Its operator may have opened the port.
 const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(600);

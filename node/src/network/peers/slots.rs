@@ -1,8 +1,8 @@
 //! Shares a node's inbound slots, which the manual calls *places* (`SPEC.md` N-19).
 //!
-//! Every inbound peer begins as a *visitor*, which may ask for the network's description and for other peers. It gets a
-//! free slot at once. At a full node it takes the slot of a peer that needs it less, or leaves after three seconds.
-//! An evicted peer becomes a visitor too, so it learns why it must go, and where to.
+//! An inbound peer gets a free slot at once. At a full node it is *temporary* (a visitor, in SPEC): it may ask for the
+//! network's description and for other peers, and then takes the slot of a peer that needs it less, or leaves after
+//! three seconds. An evicted peer becomes temporary too, so it learns why it must go, and where to.
 //!
 //! As in Bitcoin Core, eviction touches only inbound peers, and spares those that have stayed longest. So no number of
 //! newcomers can surround a node, whatever they claim.
@@ -17,8 +17,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// Maximum number of visitors. It lets a full seed refer about twenty newcomers a second.
-const VISITORS_MAX: usize = 64;
+/// Maximum number of temporary peers. It lets a full seed refer about twenty newcomers a second.
+const TEMPORARY_PEERS_MAX: usize = 64;
 /// Minimum interval between log lines that say that the node is full.
 const FULL_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
 pub(super) const VISIT: Duration = Duration::from_millis(VISIT_MS);
@@ -74,7 +74,7 @@ pub(super) fn holders(peers: &Peers) -> impl Iterator<Item = (&PeerId, &Peer)> {
     peers.iter().filter(move |(_, peer)| needs_slot(peer) && peer.slot == Slot::Held)
 }
 
-fn visitors(peers: &Peers) -> impl Iterator<Item = (&PeerId, &Peer)> {
+fn temporary_peers(peers: &Peers) -> impl Iterator<Item = (&PeerId, &Peer)> {
     peers.iter().filter(|(_, peer)| matches!(peer.slot, Slot::Temporary { .. }))
 }
 
@@ -97,24 +97,25 @@ impl InboundSlots {
         Self { capacity, turned_away: 0, full_logged_at: None }
     }
 
-    /// Makes a stranger that has just dialled in a visitor if no slot is free. Returns a visitor that must leave for it.
+    /// Makes a new inbound stranger temporary if no slot is free. Returns a temporary peer that must leave for it.
     pub(super) fn receive(&mut self, peers: &mut Peers, id: &PeerId, now: Instant) -> Option<PeerId> {
         if holders(peers).count() > self.capacity {
             assign(peers, id, Slot::Temporary { until: now + VISIT });
         }
-        if visitors(peers).count() <= VISITORS_MAX {
+        if temporary_peers(peers).count() <= TEMPORARY_PEERS_MAX {
             return None;
         }
-        let crowds = crowds(visitors(peers));
-        let last = *visitors(peers).max_by_key(|(_, peer)| (crowds.get(&subnet(&peer.address)), peer.connected))?.0;
+        let crowds = crowds(temporary_peers(peers));
+        let last =
+            *temporary_peers(peers).max_by_key(|(_, peer)| (crowds.get(&subnet(&peer.address)), peer.connected))?.0;
         assign(peers, &last, Slot::Closing);
         self.turned_away += 1;
         Some(last)
     }
 
-    /// Admits visitors, and evicts peers for them. Returns the visitors whose time is over.
+    /// Gives slots to temporary peers, evicting others for them. Returns the temporary peers whose time is over.
     pub(super) fn share(&mut self, peers: &mut Peers, subscribers: &Subscribers, now: Instant) -> Vec<PeerId> {
-        for _ in 0..VISITORS_MAX {
+        for _ in 0..TEMPORARY_PEERS_MAX {
             if !self.improve(peers, subscribers, now) {
                 break;
             }
@@ -143,12 +144,12 @@ impl InboundSlots {
             self.full_logged_at = Some(now);
             tracing::warn!("{}", full_text(self.capacity));
         }
-        if taken <= self.capacity && visitors(peers).next().is_none() {
+        if taken <= self.capacity && temporary_peers(peers).next().is_none() {
             return false;
         }
         let crowds = crowds(holders(peers));
         // Only identified peers compete for slots. `timed init` just fetches the genesis, and needs none.
-        let applicants = visitors(peers).filter(|(_, peer)| peer.is_member() && peer.role == Role::Stranger);
+        let applicants = temporary_peers(peers).filter(|(_, peer)| peer.is_member() && peer.role == Role::Stranger);
         let best = applicants.map(|(id, peer)| (Dispensability::of(peer, &crowds, now), peer.connected, *id)).min();
         let visit = Slot::Temporary { until: now + VISIT };
         match (best, victim(peers, subscribers, self.capacity.div_ceil(2), &crowds, now)) {
@@ -180,7 +181,7 @@ fn victim(peers: &Peers, subscribers: &Subscribers, safe: usize, crowds: &Crowds
         let is_safe = seniority < safe && !reasons.is_unidentified && reasons.penalty == 0;
         // Among equals, keep peers that get their votes from this node. Break remaining ties randomly: if the newest
         // peer always lost, all full nodes would evict the same one.
-        (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.lot, *id))
+        (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.tie_breaker, *id))
     });
     exposed.max().map(|(reasons, .., id)| (reasons, id))
 }

@@ -19,9 +19,9 @@ pub(in crate::network) struct Subscribers {
     /// Subscribers, earliest first.
     all: Vec<PeerId>,
     served: HashMap<PeerId, Offer>,
-    /// Number of subscribers that need a place.
+    /// Number of subscribers that need a slot.
     queued: usize,
-    /// Bytes that each subscriber has got since the places were assigned.
+    /// Bytes that each subscriber has got since the slots were assigned.
     sent_bytes: usize,
     /// The recent peak of `sent_bytes`. It falls slowly, so that a varying load does not end feeds again and again.
     peak_bytes: usize,
@@ -51,10 +51,10 @@ impl Subscribers {
         self.served.get(peer).copied().unwrap_or(next)
     }
 
-    const fn offer_at(&self, place: usize) -> Offer {
-        if place < RELAY_TAKERS_MAX {
+    const fn offer_at(&self, position: usize) -> Offer {
+        if position < RELAY_TAKERS_MAX {
             Offer::Free
-        } else if self.peak_bytes.saturating_mul(place + 1) <= BYTES_PER_SECOND_MAX {
+        } else if self.peak_bytes.saturating_mul(position + 1) <= BYTES_PER_SECOND_MAX {
             Offer::Busy
         } else {
             Offer::Nothing
@@ -79,7 +79,7 @@ impl Subscribers {
         self.served.remove(peer);
     }
 
-    /// Assigns the places: to the earliest subscriber of each subnet, then to the second of each,
+    /// Assigns the slots: to the earliest subscriber of each subnet, then to the second of each,
     /// and so on. Peer ids are free, but subnets are not.
     pub(super) fn share(&mut self, peers: &Peers) {
         let mut crowds: HashMap<_, usize> = HashMap::new();

@@ -77,7 +77,7 @@ pub(super) struct Situation<'a> {
     pub(super) nearest_path: Option<u8>,
     pub(super) height: u64,
     /// Time without votes after which an upstream is silent.
-    pub(super) patience: Duration,
+    pub(super) silence_timeout: Duration,
     pub(super) now: Instant,
 }
 
@@ -161,7 +161,7 @@ impl Upstreams {
         }
         self.list.retain(|upstream| {
             let Some(peer) = peers.get_mut(&upstream.peer).filter(|peer| peer.is_lasting()) else { return false };
-            let is_silent = own.now >= peer.delivered_at.max(upstream.since) + own.patience;
+            let is_silent = own.now >= peer.delivered_at.max(upstream.since) + own.silence_timeout;
             if is_silent {
                 // The upstream's last votes may have decided one more block. Only a second block since then shows that
                 // there were votes which it did not relay.
@@ -213,7 +213,7 @@ impl Upstreams {
         let is_choosy = self.is_choosy(peers, own);
         let is_fit = |peer: &Peer| peer.is_lasting() && (peer.hops.is_some() || !is_choosy);
         let free = peers.iter().filter(|(id, peer)| is_fit(peer) && !self.contains(id));
-        let (rank, _, id) = free.map(|(id, peer)| (rank(peer, other, own), peer.lot, *id)).min()?;
+        let (rank, _, id) = free.map(|(id, peer)| (rank(peer, other, own), peer.tie_breaker, *id)).min()?;
         Some((rank, id))
     }
 

@@ -1,7 +1,7 @@
 //! The requests for blocks and snapshots that wait until their peer has read earlier answers (`SPEC.md` N-16).
 //!
-//! A distant peer must send many requests at once to fill its line. A waiting request costs a few bytes, and its
-//! answer may cost megabytes. So each peer's requests are read from the disk one by one, at the pace of its line.
+//! A distant peer must send many requests at once to fill its link. A waiting request costs a few bytes, and its
+//! answer may cost megabytes. So each peer's requests are read from the disk one by one, at the pace of its link.
 
 use super::pending::Asked;
 use crate::bounds::{REQUEST_TIMEOUT_MS, REQUESTS_PER_PEER_MAX};

@@ -25,7 +25,7 @@ use transfers::{STEP_TIME, Transfer};
 
 /// Maximum duration of a request, in milliseconds: enough for 4 MiB of blocks at the least rate.
 const REQUEST_DURATION_MS_MAX: u64 = 1_800_000;
-/// Size of an answer that is too short to fill any line, in bytes.
+/// Size of an answer that is too short to fill any link, in bytes.
 const PACKET_BYTES: usize = 1_500;
 
 /// libp2p's behaviour for requests of all kinds.
@@ -75,7 +75,7 @@ impl Requests {
     }
 
     /// Returns whether a long answer is on its way from or to a peer. Pings wait behind it, and its
-    /// own timeouts watch the line meanwhile (N-18).
+    /// own timeouts watch the link meanwhile (N-18).
     pub(super) fn is_busy(&self, peer: &PeerId) -> bool {
         self.transfers.is_busy(peer, Instant::now())
     }

@@ -81,7 +81,7 @@ impl Transfer {
         Some(permit)
     }
 
-    /// Notes that the line to the peer may be full until `until`.
+    /// Notes that the link to the peer may be full until `until`.
     pub(super) fn set_busy(&self, until: Instant) {
         let mut state = lock(&self.all.state);
         let known = state.busy.entry(self.peer).or_insert(until);

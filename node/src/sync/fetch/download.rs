@@ -56,13 +56,13 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// Returns limits under which the slowest line fetches the part with all genesis outputs, which share a txid.
+    /// Returns limits under which the slowest link fetches the part with all genesis outputs, which share a txid.
     pub fn first(genesis: &Genesis) -> Self {
         let pieces = u64::from(SNAPSHOT_PIECES_MAX) + (genesis.outputs.len() / SNAPSHOT_PIECE_OUTPUTS) as u64;
         Self { peers: SNAPSHOT_PEERS_MAX, part_time: Duration::from_millis(pieces * SNAPSHOT_SILENCE_MS_MAX) }
     }
 
-    /// Returns the limits after a download that has failed after `elapsed`. The line may be too slow for that many
+    /// Returns the limits after a download that has failed after `elapsed`. The link may be too slow for that many
     /// concurrent responses, or a part may really be that long.
     pub fn after_failure(self, elapsed: Duration) -> Self {
         let part_time = if elapsed >= self.part_time { self.part_time.saturating_mul(2) } else { self.part_time };

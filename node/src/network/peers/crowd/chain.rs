@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Time after which a block or the votes of a weak quorum are overdue.
-const PATIENCE: Duration = Duration::from_millis(FOLLOWER_PATIENCE_MS + 2_000);
+const OVERDUE_AFTER: Duration = Duration::from_millis(FOLLOWER_PATIENCE_MS + 2_000);
 
 /// A set of validators, one bit for each.
 type Voters = u64;
@@ -141,7 +141,7 @@ impl World {
         }
         let Node { manager, height, started, block_at, .. } = &self.nodes[node];
         manager.config.relay_needs.set_own(!missing.is_empty());
-        manager.extras.handles.reception.set_tip(*height, now >= *started.max(block_at) + PATIENCE);
+        manager.extras.handles.reception.set_tip(*height, now >= *started.max(block_at) + OVERDUE_AFTER);
     }
 
     /// Does the work of `GapDetector`.
@@ -170,7 +170,7 @@ impl World {
         let has_source = has_old_source || !feeds.is_empty();
         let reception = &manager.extras.handles.reception;
         let has_changed = reception.set_sources(Sources { has_weak_quorum, relays })
-            | reception.set_hearing(has_weak_quorum || (has_source && now < *heard_at + PATIENCE));
+            | reception.set_hearing(has_weak_quorum || (has_source && now < *heard_at + OVERDUE_AFTER));
         if has_changed {
             manager.review_soon(now);
         }

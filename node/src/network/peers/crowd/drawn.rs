@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Time within which nearly all followers must have a path again, and within which all must, in seconds. The second
-/// covers the longest wait of a needy node.
+/// covers the longest wait of a node that lacks peers.
 const SOON_SECONDS: u64 = 10;
 const WAIT_SECONDS_MAX: u64 = 90;
 /// Time without a change of upstreams that counts as settled, and the time within which that must begin, in seconds. A

@@ -72,12 +72,12 @@ impl Launch {
         let interrupted = followers.iter().filter(|follower| follower.outage > 0).count();
         let validators = || world.nodes[..self.validators].iter().map(|node| &node.manager);
         let peers = validators().map(|manager| holders(&manager.peers).count()).sum::<usize>() / self.validators;
-        let takers = validators().map(|manager| manager.subscribers.count()).max().unwrap();
+        let subscribers = validators().map(|manager| manager.subscribers.count()).max().unwrap();
         let connections = world.nodes.iter().map(|node| node.accepted).sum::<usize>() / followers.len();
         let report = format!(
             "seed {seed}: half have a lasting path after {median} s, 99 % after {most} s, all after {all} s, in at most \
              {hops_max} hops and with {connections} connections each; {interrupted} lose it, for at most {outage} s; a \
-             validator has {peers} followers on average, and relays to at most {takers}"
+             validator has {peers} followers on average, and relays to at most {subscribers}"
         );
         println!("{report}");
         assert!(most <= 30 && all <= 120 && hops_max <= 4 && outage <= 30, "{report}");

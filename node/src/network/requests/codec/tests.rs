@@ -14,7 +14,7 @@ use tokio_util::compat::TokioAsyncReadCompatExt;
 const NAME: StreamProtocol = StreamProtocol::new("/test");
 const ID: OutboundId = OutboundId(7);
 const BLOCK_BYTES: usize = 390_000;
-/// Bytes per second of a line of 256 kbit/s.
+/// Bytes per second of a link of 256 kbit/s.
 const SLOW_LINE: usize = 32_000;
 
 async fn read_response(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
@@ -116,7 +116,7 @@ async fn send(len: usize, rate: usize) -> Result<(), io::ErrorKind> {
     BytesCodec::default().write_response(&NAME, &mut near.compat(), answer).await.map_err(|error| error.kind())
 }
 
-/// Regression test: a block that took the line more than 10 s never arrived. The cases run side by
+/// Regression test: a block that took the link more than 10 s never arrived. The cases run side by
 /// side, since each takes that long.
 #[tokio::test]
 #[ignore = "in the full tier"]
