@@ -59,8 +59,7 @@ pub(crate) struct EventLoop<'a> {
 impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, handler: &EffectHandler, clock: Clock) -> Self {
         Self {
-            // `Summary::update` compares the peers' heights by pointer. A separate `Arc` counts as a change, so the
-            // first turn always publishes a summary.
+            // `Summary::update` takes a new `Arc` of peer heights as a change, so the first turn publishes a summary.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,

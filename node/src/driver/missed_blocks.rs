@@ -50,8 +50,7 @@ impl Cause {
     fn between(before: &Totals, after: &Totals, block_interval: Duration) -> Self {
         let length = after.at.saturating_duration_since(before.at);
         let waiting = after.waiting.zip(before.waiting).map(|(after, before)| after.saturating_sub(before));
-        // A sync's measured time includes the thread's wait for a processor afterwards. Subtract those waits, or a busy
-        // processor would make the disk look slow.
+        // Sync times include waits for a processor. Subtract those, or a busy processor would look like a slow disk.
         let on_disk = after.syncing.saturating_sub(before.syncing).saturating_sub(waiting.unwrap_or_default());
         let syncs = u32::try_from(after.syncs.saturating_sub(before.syncs)).unwrap_or(u32::MAX);
         let mean_sync = on_disk.checked_div(syncs).unwrap_or_default();

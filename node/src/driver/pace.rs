@@ -46,8 +46,7 @@ impl Pace {
         let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
         let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };
         let mean_wait = waits.zip(self.waits).and_then(|(waits, before)| waits.mean_since(before));
-        // A longer pause lowers the load, which in turn shortens the pause. Move only halfway to the target, so that
-        // this feedback does not oscillate.
+        // The pause changes the load from which it is computed. Move only halfway, so that it does not oscillate.
         let halfway = |wait: Duration| (self.pause.unwrap_or_default() + wait * TURN_PAUSE_PER_WAIT) / 2;
         let pause = mean_wait.map(|wait| halfway(wait).min(TURN_PAUSE_MAX)).filter(is_useful);
         *self = Self { pause, since: now, payments: 0, waits };

@@ -236,8 +236,7 @@ impl ViewWriter {
         let genesis = &self.view.genesis;
         let is_stale = self.view.tip_age().millis() > tip_age_ms_max(genesis.params.block_interval_ms);
         match (outlook.reason(), signing) {
-            // This validator needs no peer's answer before it signs, and the next event will enable signing. A line
-            // that says "not enabled yet" would only mislead.
+            // This validator waits for no peer, and will sign in a moment, so do not log "not enabled yet".
             _ if outlook.needs_no_answer() && (!is_stale || genesis.network == NetworkKind::Devnet) => {}
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")

@@ -37,8 +37,7 @@ impl Kademlia {
             .set_query_timeout(Duration::from_secs(10))
             .set_periodic_bootstrap_interval(None);
         let mut inner = Inner::with_config(peer_id, MemoryStore::new(peer_id), settings);
-        // Always answer queries. By default, Kademlia does so only once the swarm has a confirmed external address,
-        // which few of our nodes ever have.
+        // Always answer queries. By default, Kademlia waits for a confirmed external address, which few nodes have.
         inner.set_mode(Some(kad::Mode::Server));
         Self(inner)
     }

@@ -36,8 +36,7 @@ impl Samples {
             at: sample.at,
             period,
             fetched: rate(|sample| sample.own_height),
-            // The peers' median height also jumps when peers come and go. The chain cannot grow faster than one block
-            // per interval, so cap the rate at that.
+            // The peers' median height also jumps when peers change, so cap its rate at one block per interval.
             grown: rate(|sample| sample.peers_height).min(1_000.0 / block_interval_ms as f64),
             waits_for_peers: rate(|sample| sample.wait_seconds) >= 0.5,
         })

@@ -390,8 +390,7 @@ impl AddressBook {
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
-        // Keep the address's failure count: the peer may yet turn out to be of another network, and the address would
-        // then be redialled without any backoff.
+        // Keep the failure count, or an address whose peer is of another network would be redialled without backoff.
         entry.failures = entry.failures.max(known.failures);
         known.given.into_iter().for_each(|given| entry.give(given));
     }

@@ -32,8 +32,7 @@ impl Probes {
         let dial = self.prober.dial(peer, addresses);
         let probes = async move {
             let Some(mut connection) = dial.await else { return };
-            // The validator notices the probe only when its side of the handshake ends. So keep the connection running
-            // until the validator hangs up.
+            // The validator counts a probe only after its side of the handshake, so stay until it hangs up.
             while poll_fn(|cx| connection.poll_inbound_unpin(cx)).await.is_ok() {}
         };
         let probe = async move {

@@ -57,8 +57,7 @@ impl FetchError {
 impl From<DialError> for FetchError {
     fn from(error: DialError) -> Self {
         let reason = dial_errors::reasons(&error, &[]).pop().map_or_else(|| error.to_string(), |(_, reason)| reason);
-        // The reason is shown to the user, and may quote text that a QUIC peer chose when it closed. So strip control
-        // characters and the like.
+        // The user sees this reason, and a QUIC peer can put any text into it. So strip control characters.
         let reason = reason.replace(|letter: char| !letter.is_ascii_graphic(), " ");
         // Match whole words only: other errors may quote a host name that happens to contain "reset" or "closed".
         let words = format!(" {} ", reason.to_lowercase().trim_end_matches('.'));
@@ -86,8 +85,7 @@ pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, O
 async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
-    // libp2p's timeout can be generous, since a request that hits it is only sent again. The limits that end the fetch
-    // are `piece_time` and `whole_time` below.
+    // A request that times out in libp2p is only sent again. `piece_time` and `whole_time` below end the fetch.
     let config = Config::default().with_request_timeout(Duration::from_millis(DESCRIPTION_MS_MAX));
     let behaviour = Descriptions::new([(DESCRIPTION, ProtocolSupport::Outbound)], config);
     let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), transport::lazy_swarm_config());

@@ -296,8 +296,7 @@ impl Gossip {
         let unpacked = self.short_votes.unpack(&manager.validators.load(), peer, message, now);
         match unpacked {
             Unpacked::Bundle(bundle) => return Some(bundle),
-            // The reply requests or resends a full bundle. A failed send needs no retry, since the engine requests
-            // votes that it misses (F-6).
+            // A failed send needs no retry: it only loses votes, and the engine requests those (F-6).
             Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
             Unpacked::OverQuota => {
                 self.counters.gossip_dropped.inc();

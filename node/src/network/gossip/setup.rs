@@ -172,8 +172,7 @@ fn score(topics: &[TopicHash]) -> PeerScoreParams {
         app_specific_weight: 1.0,
         // Do not penalize peers that share an IP address, since all nodes of a test network often do.
         ip_colocation_factor_weight: 0.0,
-        // gossipsub penalizes a peer that advertises a message and does not deliver it in time. Honest peers do that
-        // too when they are busy, so tolerate a few.
+        // gossipsub penalizes advertised messages that are not delivered in time. Busy honest peers cause a few too.
         behaviour_penalty_weight: -0.5,
         behaviour_penalty_threshold: 20.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(10)),

@@ -77,8 +77,7 @@ impl PeerManager {
     /// On a mismatch, the dialling side disconnects, so that both sides learn the reason. Failing
     /// that, the identify timeout closes the connection.
     pub(crate) fn on_identified(&mut self, id: PeerId, info: &identify::Info, now: Instant) -> bool {
-        let is_fruitless =
-            self.lacks_peers() && self.peers.iter().any(|(other, peer)| *other != id && peer.is_lasting());
+        let is_fruitless = self.lacks_peers() && self.peers.iter().any(|(other, it)| *other != id && it.is_lasting());
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let remote = split_peer(peer.address.clone()).0;
         if info.protocol_version != self.version {

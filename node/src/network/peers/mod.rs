@@ -228,8 +228,7 @@ impl PeerManager {
             subscribers: &self.subscribers,
             nearest_path: self.peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min(),
             height: self.extras.handles.reception.height(),
-            // An idle chain has no votes between blocks. Allow two intervals, since the first block of an epoch may
-            // come one interval late (B-5).
+            // Votes may pause between blocks, and the first block of an epoch may come one interval late (B-5).
             silence_timeout: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
             now,
         };

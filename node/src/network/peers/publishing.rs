@@ -36,9 +36,8 @@ impl PeerManager {
             self.peers.get(&id).is_some_and(|peer| peer.state.is_none_or(|it| it.feed.is_some() && it.hops.is_some()))
         };
         let upward = self.peers.iter().filter(|(id, peer)| peer.role == Role::Validator || self.upstreams.contains(id));
-        let mut uplinks: Vec<_> = upward
-            .filter_map(|(id, peer)| Some((!self.upstreams.contains(id), peer.hops?, peer.tie_breaker, *id)))
-            .collect();
+        let ranked = upward.filter_map(|(id, it)| Some((!self.upstreams.contains(id), it.hops?, it.tie_breaker, *id)));
+        let mut uplinks: Vec<_> = ranked.collect();
         uplinks.sort_unstable();
         let before = self.extras.handles.position.load();
         let since = |id| before.uplinks.iter().find(|(other, _)| *other == id).map_or(now, |(_, since)| *since);

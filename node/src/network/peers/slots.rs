@@ -42,8 +42,7 @@ impl Dispensability {
             is_unidentified: !peer.is_member() && !peer.is_younger_than(SUBSCRIBE_TIMEOUT_MS, now),
             penalty: peer.penalty,
             neighbours: crowd.saturating_sub(usize::from(peer.slot == Slot::Held)),
-            // A peer of an earlier release does not report its other paths. It dials every node that it hears of, so
-            // assume that it has enough.
+            // Earlier releases do not report their paths. They dial every node that they hear of, so assume enough.
             other_paths: peer.state.map_or(PATHS_MIN, |state| state.other_paths.min(PATHS_MIN)),
             is_leaf: peer.proof == Proof::Missing,
         }
@@ -123,8 +122,7 @@ impl InboundSlots {
         let mut leaving = Vec::new();
         for (id, peer) in peers {
             match peer.slot {
-                // The peer has turned out to be no stranger, as when a validator's announcement arrives after its
-                // connection. It may stay.
+                // The peer is no stranger after all, as when a validator's announcement follows its connection.
                 Slot::Temporary { .. } if peer.role != Role::Stranger => peer.slot = Slot::Held,
                 Slot::Temporary { until } if until <= now => {
                     peer.slot = Slot::Closing;

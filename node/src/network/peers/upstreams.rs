@@ -163,8 +163,7 @@ impl Upstreams {
             let Some(peer) = peers.get_mut(&upstream.peer).filter(|peer| peer.is_lasting()) else { return false };
             let is_silent = own.now >= peer.delivered_at.max(upstream.since) + own.silence_timeout;
             if is_silent {
-                // The upstream's last votes may have decided one more block. Only a second block since then shows that
-                // there were votes which it did not relay.
+                // The upstream's last votes may have decided one block. Only a second proves that it withheld votes.
                 peer.silence = Some(Silence { noticed: own.now, has_withheld: own.height > upstream.height + 1 });
                 peer.hops = peer.hops_at(own.now);
             }
@@ -180,11 +179,9 @@ impl Upstreams {
         let ranked = |(id, other)| Some((rank(peers.get(&id)?, peers.get(&other), own), id, other));
         let pairs = [(first.peer, second.peer), (second.peer, first.peer)];
         let Some((worst, id, other)) = pairs.into_iter().filter_map(ranked).max() else { return };
+        let (lacks_route, _) = worst.faults;
         let is_replaced = match self.best(peers, Some(other), own) {
-            None => {
-                let (lacks_route, _) = worst.faults;
-                lacks_route && self.is_choosy(peers, own)
-            }
+            None => lacks_route && self.is_choosy(peers, own),
             Some((best, _)) if best.faults < worst.faults => true,
             Some((best, new)) => {
                 // Replace a working upstream only if no votes can be missed: the other upstream must already be a

@@ -107,8 +107,7 @@ impl request_response::Codec for BytesCodec {
         for piece in bytes.chunks(PROGRESS_BYTES * steps as usize) {
             by(Instant::now() + STEP_TIME * steps, io.write_all(piece)).await?;
             if let Some(transfer) = &long {
-                // The piece may still be in the socket's buffer, where it delays pings. Mark the link as busy, so that
-                // failed pings do not close the connection.
+                // The piece may still be in the socket's buffer and delay pings, so excuse failed pings for a while.
                 transfer.set_busy(Instant::now().into_std() + STEP_TIME * steps);
             }
         }

@@ -65,8 +65,7 @@ fn direct(keypair: &Keypair, quic: Quic) -> Result<Boxed<(PeerId, StreamMuxerBox
     });
     let own = keypair.public().to_peer_id();
     let checked = by_ip.and_then(move |connection, endpoint| ready(check_peer(own, connection, &endpoint)));
-    // Apply the timeout inside the DNS layer, which has its own. Otherwise a slow lookup would use up the time that a
-    // distant peer needs for its handshake.
+    // Time only the handshake. If the DNS lookup counted too, a slow one would leave a distant peer no time.
     let timely = TransportTimeout::new(checked, Duration::from_millis(CONNECT_TIMEOUT_MS));
     Ok(Names::new(timely.boxed()).boxed())
 }

@@ -95,8 +95,7 @@ impl Download {
     /// Returns once all parts are on the disk, and there is room to load them.
     pub async fn run(self: Arc<Self>) -> Result<(), SnapshotError> {
         self.fetch_parts().await?;
-        // If the disk lacks the space to load the snapshot, wait until the operator frees some. Failing here would only
-        // make the node download the same parts again.
+        // If the disk is too full to load the snapshot, wait for space. Failing would only repeat the download.
         let mut warn_at = Instant::now();
         loop {
             let files = Arc::clone(&self.files);

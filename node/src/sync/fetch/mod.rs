@@ -129,8 +129,7 @@ impl Fetcher {
                     tracing::info!(%height, outputs, "the snapshot is complete");
                     return self.fetched.cancel();
                 }
-                // No peer has a useful snapshot. But a peer that lacks old blocks writes one when asked, so retry soon,
-                // without restarting the wait.
+                // No peer offers a useful snapshot yet. Our request may make one write a snapshot, so retry soon.
                 Ok(None) => {}
                 Err(SnapshotError::Stopped) => return,
                 Err(SnapshotError::Unneeded) => tracing::info!("blocks arrive again; the snapshot is not needed"),

@@ -130,13 +130,11 @@ impl World {
         let now = self.now();
         let is_missing = |other: &usize| *other != node && !self.nodes[node].links.contains_key(other);
         let missing: Vec<usize> = (0..self.validators()).filter(is_missing).collect();
-        if node < self.validators() {
-            for other in &missing {
-                let (id, address) = (self.nodes[*other].manager.own, self.nodes[*other].address.clone());
-                if !self.nodes[node].manager.dials.values().any(|(target, _)| *target == super::super::Target::Peer(id))
-                {
-                    self.nodes[node].manager.dial(id, vec![address], now);
-                }
+        let to_dial: &[usize] = if node < self.validators() { &missing } else { &[] };
+        for other in to_dial {
+            let (id, address) = (self.nodes[*other].manager.own, self.nodes[*other].address.clone());
+            if !self.nodes[node].manager.dials.values().any(|(target, _)| *target == super::super::Target::Peer(id)) {
+                self.nodes[node].manager.dial(id, vec![address], now);
             }
         }
         let Node { manager, height, started, block_at, .. } = &self.nodes[node];
