@@ -1,6 +1,6 @@
 //! libp2p's Kademlia for peer discovery, without dials of its own (`SPEC.md` N-18).
 //!
-//! A lookup would connect to dozens of nodes, take a place at each, and ignore their refusals. Here it asks only
+//! A lookup would connect to dozens of nodes, take a slot at each, and ignore their refusals. Here it asks only
 //! connected peers. The nodes that they name are reported instead, and the peer manager dials as many as it needs.
 
 use super::config::NetworkConfig;
@@ -37,7 +37,7 @@ impl Kademlia {
             .set_query_timeout(Duration::from_secs(10))
             .set_periodic_bootstrap_interval(None);
         let mut inner = Inner::with_config(peer_id, MemoryStore::new(peer_id), settings);
-        // Automatic mode waits for a confirmed external address, which few nodes ever have.
+        // Always answer queries. By default, Kademlia waits for a confirmed external address, which few nodes have.
         inner.set_mode(Some(kad::Mode::Server));
         Self(inner)
     }

@@ -55,7 +55,8 @@ impl PeerHeights {
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
         let alone = is_own_quorum(&state.validators, view.validator);
         let is_caught_up = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
-        // A vote history that is ahead proves that later blocks exist (D-16).
+        // If this validator's own journal is newer than its chain (`awaited_tip` is set), later blocks exist whatever
+        // the peers claim, so the node is not in sync (D-16).
         let is_synced = is_caught_up
             && view.catch_up.awaited_tip.load(Ordering::Relaxed) == 0
             && view.catch_up.hold.load().is_none();
@@ -65,7 +66,7 @@ impl PeerHeights {
         let was_stuck = missing_source(view).is_some();
         view.catch_up.lacks_source.store(self.lacks_source(state.height, Instant::now()), Ordering::Relaxed);
         view.catch_up.is_starved.store(!is_synced && self.is_starved(state.height, Instant::now()), Ordering::Relaxed);
-        if let Some(reason) = missing_source(view).filter(|_| !was_stuck) {
+        if !was_stuck && let Some(reason) = missing_source(view) {
             tracing::warn!("this node is stuck: {reason}");
         }
         Lag { is_synced, is_far_behind: view.is_far_below(state.height, peers_height) }
@@ -87,7 +88,7 @@ impl PeerHeights {
         if tip <= own && self.height() <= Some(own) {
             self.none_ahead_at = Some(now);
         } else if tip > own && is_first {
-            // The earlier peers may all have been behind.
+            // A new peer is ahead of us. The earlier peers may all have been behind too, so forget that none was ahead.
             self.none_ahead_at = None;
         }
     }

@@ -13,7 +13,6 @@ fn later(now: Instant, ms: u64) -> Instant {
 
 #[test]
 fn bootstrap_peers_are_dialled_at_once_and_one_dial_has_all_their_addresses() {
-    // The dialling schedule (N-18).
     let (peer, now) = (PeerId::random(), Instant::now());
     let mut addresses = bootstrap(peer);
     addresses.push(format!("/ip4/127.0.0.1/udp/4000/quic-v1/p2p/{peer}").parse().unwrap());
@@ -32,7 +31,6 @@ fn a_node_does_not_dial_itself() {
 
 #[test]
 fn a_lost_peer_is_dialled_again_within_a_fraction_of_a_second() {
-    // The dialling schedule (N-18).
     let (peer, now) = (PeerId::random(), Instant::now());
     let mut book = AddressBook::new(&[], PeerId::random(), now);
     book.connected(peer, vec!["/ip4/127.0.0.1/tcp/4000".parse().unwrap()]);
@@ -52,13 +50,12 @@ fn a_node_that_takes_part_again_may_dial_everybody_it_knew_at_once() {
     assert!(book.due(now, |_| false).is_empty());
     book.awake(now);
     assert_eq!(book.due(now, |_| false).len(), 1);
-    assert!(book.is_rested(&other, false, now));
+    assert!(book.is_backoff_over(&other, false, now));
     assert!(book.due(later(now, 60_000), |_| false).is_empty(), "once");
 }
 
 #[test]
 fn pauses_grow_up_to_a_limit() {
-    // The redial delay doubles up to a limit (N-18).
     assert_eq!(pause(0, 0.5), Duration::from_millis(REDIAL_FIRST_MS));
     assert_eq!(pause(3, 0.5), Duration::from_millis(8 * REDIAL_FIRST_MS));
     assert_eq!(pause(u32::MAX, 0.5), Duration::from_millis(REDIAL_MAX_MS));
@@ -67,7 +64,6 @@ fn pauses_grow_up_to_a_limit() {
 
 #[test]
 fn a_bootstrap_peer_is_never_given_up_and_another_one_is() {
-    // Only bootstrap peers are redialled forever (N-18).
     let (peer, other, mut now) = (PeerId::random(), PeerId::random(), Instant::now());
     let mut book = AddressBook::new(&bootstrap(peer), PeerId::random(), now);
     book.connected(other, vec!["/ip4/127.0.0.1/tcp/4001".parse().unwrap()]);
@@ -155,7 +151,7 @@ fn peers_that_are_connected_or_blocked_are_not_dialled() {
     assert!(book.due(now, |each| *each == peer).is_empty());
 }
 
-/// Regression test: a node whose line came up late had forgotten all saved peers by then.
+/// Regression test: a node whose link came up late had forgotten all saved peers by then.
 #[test]
 fn a_node_without_peers_forgets_none_n_18() {
     let (peer, now) = (PeerId::random(), Instant::now());
@@ -178,7 +174,7 @@ fn only_a_peer_that_stays_mute_after_its_old_connection_has_ended_counts_n_38() 
     assert_eq!(book.always_mute(), 0);
 }
 
-/// Regression test: on a line that drops large TCP packets, every new connection was TCP again.
+/// Regression test: on a link that drops large TCP packets, every new connection was TCP again.
 #[test]
 fn the_transport_of_a_stalled_connection_is_avoided_until_a_dial_fails_n_18() {
     let (peer, now) = (PeerId::random(), Instant::now());

@@ -131,8 +131,11 @@ impl ShortIds {
         let (epoch, ids, signature): (Epoch, Vec<u8>, Signature) = decode(body, BATCH_BYTES_MAX).ok()?;
         let mut rest = ids.as_slice();
         let mut found = Vec::new();
-        // Reading on after an unknown id keeps the full values behind it, which later bundles name.
-        while let Some((&first, tail)) = rest.split_first().filter(|_| found.len() <= VOTES_PER_BATCH_MAX) {
+        // An unknown id makes this bundle fail, but read on anyway: later entries may carry full values, which must be
+        // remembered because the next bundles name them by short ids.
+        while found.len() <= VOTES_PER_BATCH_MAX
+            && let Some((&first, tail)) = rest.split_first()
+        {
             let value;
             (value, rest) = if first & FULL == 0 {
                 let (&[low, a, b, c, d], tail) = tail.split_first_chunk()?;

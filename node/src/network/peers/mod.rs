@@ -118,7 +118,7 @@ pub(super) struct PeerManager {
     reviewed_at: Instant,
     /// Time of the next review, if an event calls for one before the next tick.
     review_at: Option<Instant>,
-    /// The secret behind [`Self::lot`].
+    /// The secret behind [`Self::tie_breaker`].
     salt: u64,
     rng: StdRng,
     own: PeerId,
@@ -212,7 +212,8 @@ impl PeerManager {
     }
 
     fn choose_upstreams(&mut self, now: Instant) {
-        // The rest of the node notices that it lacks such a validator only a second after the connection has ended.
+        // A validator that is unresponsive or has no slot for us will deliver no votes, so relays are needed. Remember
+        // that for a while: the rest of the node asks for relays only a second after the connection has ended.
         let is_doubtful = |peer: &Peer| peer.is_frozen(now) || peer.state.is_some_and(|state| state.is_full);
         self.doubted_at.take_if(|at| now >= *at + VISIT);
         if self.peers.values().any(|peer| peer.role == Role::Validator && is_doubtful(peer)) {
@@ -227,8 +228,8 @@ impl PeerManager {
             subscribers: &self.subscribers,
             nearest_path: self.peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min(),
             height: self.extras.handles.reception.height(),
-            // The first block of an epoch may come an interval late (B-5).
-            patience: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
+            // Votes may pause between blocks, and the first block of an epoch may come one interval late (B-5).
+            silence_timeout: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
             now,
         };
         let before: Vec<PeerId> = self.upstreams.peers().collect();
@@ -239,7 +240,7 @@ impl PeerManager {
     }
 
     /// Returns a number that breaks ties between peers. It differs between nodes, and no peer can choose a good one.
-    fn lot(&self, peer: &PeerId) -> u64 {
+    fn tie_breaker(&self, peer: &PeerId) -> u64 {
         let mut hasher = DefaultHasher::new();
         (self.salt, peer).hash(&mut hasher);
         hasher.finish()
@@ -294,7 +295,7 @@ impl PeerManager {
         self.is_validator(&self.own)
     }
 
-    /// Returns whether the operator has reserved a place for a peer (N-41).
+    /// Returns whether the operator has reserved a slot for a peer (N-41).
     pub(super) fn is_reserved(&self, peer: &PeerId) -> bool {
         self.extras.reserved.contains(peer)
     }
@@ -378,7 +379,8 @@ impl PeerManager {
     /// Counts an offence (N-17).
     pub(super) fn penalize(&mut self, peer: PeerId, offence: Offence, now: Instant) {
         if offence == Offence::InvalidTransaction && self.config.peer_rules.excuses(&peer, now) {
-            return; // the transaction may be valid under its rules (N-25)
+            // The peer may follow newer consensus rules, under which the transaction is valid (N-25).
+            return;
         }
         let is_too_much = self.penalties.offend(peer, offence, now);
         tracing::debug!(%peer, ?offence, "a peer misbehaved");

@@ -44,7 +44,7 @@ pub(super) enum Handshake {
 pub(super) enum Slot {
     /// It holds an inbound slot, or needs none.
     Held,
-    /// It is a visitor, and must leave unless it gets a slot by then.
+    /// It has no slot, and must leave unless it gets one by then.
     Temporary { until: Instant },
     /// This node is closing the connection.
     Closing,
@@ -119,7 +119,7 @@ pub(in crate::network) struct Peer {
     pub(super) penalty: u32,
     pub(super) hops: Option<u8>,
     /// A number that breaks ties between peers.
-    pub(super) lot: u64,
+    pub(super) tie_breaker: u64,
     pub(super) links: Links,
     /// Number of topics to which it has subscribed.
     pub(super) topics: usize,
@@ -141,9 +141,10 @@ fn address_of(endpoint: &ConnectedPoint) -> &Multiaddr {
 
 impl Peer {
     /// Creates a peer with the address and direction of its first connection.
-    pub(super) fn new(endpoint: &ConnectedPoint, role: Role, lot: u64, now: Instant) -> Self {
+    pub(super) fn new(endpoint: &ConnectedPoint, role: Role, tie_breaker: u64, now: Instant) -> Self {
         let address = address_of(endpoint).clone();
-        // QUIC dials from the listening port can cross, and so open the routers of both sides.
+        // A successful dial proves that anyone can reach the peer, except over QUIC from our listening port. If both
+        // sides dial that way at once, they punch a hole through their NATs that works only for them.
         let is_proof = matches!(endpoint, ConnectedPoint::Dialer { port_use, .. } if *port_use == PortUse::New || !is_quic(&address));
         Self {
             address,
@@ -166,7 +167,7 @@ impl Peer {
             role,
             penalty: 0,
             hops: None,
-            lot,
+            tie_breaker,
             links: Links::default(),
             topics: 0,
             agent: String::new(),
@@ -185,7 +186,9 @@ impl Peer {
     pub(super) fn remove_link(&mut self, link: ConnectionId) -> bool {
         let was_replaced = self.links.remove(link) && self.is_member();
         self.told = None;
-        if let Some(address) = self.links.oldest_circuit().filter(|_| self.is_relayed()) {
+        if self.is_relayed()
+            && let Some(address) = self.links.oldest_circuit()
+        {
             self.address = address.clone();
         }
         was_replaced
@@ -257,7 +260,8 @@ impl Peer {
 
     /// Returns the reason for which the last connection with the peer has ended.
     pub(super) fn departure(&self, now: Instant) -> Departure {
-        // An earlier release does not say that it is full. It only ends the visit.
+        // A peer of an earlier release cannot say that it is full. It just hangs up after a few seconds, so take an
+        // early end of a connection that we dialled as a refusal.
         let is_earlier = self.handshake != Handshake::LinkState && self.takes_part_in_gossip();
         let seems_full = !self.inbound && is_earlier && self.is_younger_than(2 * VISIT_MS, now);
         if self.state.map_or(seems_full, |state| state.is_full) {

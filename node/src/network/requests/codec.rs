@@ -77,7 +77,8 @@ impl request_response::Codec for BytesCodec {
         let gains_time = || {
             let permit =
                 self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
-            // After a refusal, the reservations no longer cover the body.
+            // If the memory budget for incomplete responses refuses a step, stop extending the deadline for good.
+            // Otherwise a slow peer could hold a body in memory that no permit accounts for.
             self.sent.take_if(|_| permit.is_none());
             permits.extend(permit);
             self.sent.is_some()
@@ -101,12 +102,12 @@ impl request_response::Codec for BytesCodec {
     {
         let Answer { body, permits: _permits, transfer } = answer;
         let bytes = framed(&[], body, RESPONSE_BYTES_MAX)?;
-        let long = transfer.filter(|_| bytes.len() > PROGRESS_BYTES);
+        let long = if bytes.len() > PROGRESS_BYTES { transfer } else { None };
         let steps = if long.is_some() { PROGRESS_STEPS_WRITTEN } else { 1 };
         for piece in bytes.chunks(PROGRESS_BYTES * steps as usize) {
             by(Instant::now() + STEP_TIME * steps, io.write_all(piece)).await?;
             if let Some(transfer) = &long {
-                // The piece may still wait in the socket.
+                // The piece may still be in the socket's buffer and delay pings, so excuse failed pings for a while.
                 transfer.set_busy(Instant::now().into_std() + STEP_TIME * steps);
             }
         }
@@ -156,11 +157,11 @@ async fn read_body<T: AsyncRead + Unpin + Send>(
 
 /// Returns `body` behind `kind` and its length.
 fn framed(kind: &[u8], mut body: Vec<u8>, max: usize) -> io::Result<Vec<u8>> {
-    let prefix = u32::try_from(body.len()).ok().filter(|_| body.len() <= max);
-    let Some(prefix) = prefix else {
-        return Err(too_long(body.len(), max));
+    let prefix = match u32::try_from(body.len()) {
+        Ok(prefix) if body.len() <= max => prefix,
+        _ => return Err(too_long(body.len(), max)),
     };
-    // Shifting the body is cheaper than sending the length in its own frame.
+    // Shifting the body to prepend the header is cheaper than a second write, which would be a frame of its own.
     body.splice(0..0, kind.iter().copied().chain(prefix.to_le_bytes()));
     Ok(body)
 }

@@ -56,13 +56,13 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// Returns limits under which the slowest line fetches the part with all genesis outputs, which share a txid.
+    /// Returns limits under which the slowest link fetches the part with all genesis outputs, which share a txid.
     pub fn first(genesis: &Genesis) -> Self {
         let pieces = u64::from(SNAPSHOT_PIECES_MAX) + (genesis.outputs.len() / SNAPSHOT_PIECE_OUTPUTS) as u64;
         Self { peers: SNAPSHOT_PEERS_MAX, part_time: Duration::from_millis(pieces * SNAPSHOT_SILENCE_MS_MAX) }
     }
 
-    /// Returns the limits after a download that has failed after `elapsed`. The line may be too slow for that many
+    /// Returns the limits after a download that has failed after `elapsed`. The link may be too slow for that many
     /// concurrent responses, or a part may really be that long.
     pub fn after_failure(self, elapsed: Duration) -> Self {
         let part_time = if elapsed >= self.part_time { self.part_time.saturating_mul(2) } else { self.part_time };
@@ -95,7 +95,7 @@ impl Download {
     /// Returns once all parts are on the disk, and there is room to load them.
     pub async fn run(self: Arc<Self>) -> Result<(), SnapshotError> {
         self.fetch_parts().await?;
-        // Giving up would only fetch the same parts again.
+        // If the disk is too full to load the snapshot, wait for space. Failing would only repeat the download.
         let mut warn_at = Instant::now();
         loop {
             let files = Arc::clone(&self.files);
@@ -132,35 +132,42 @@ impl Download {
     async fn fetch_parts(self: &Arc<Self>) -> Result<(), SnapshotError> {
         let parts = self.missing.count();
         let begin = Instant::now();
-        let mut reported = Instant::now();
-        let mut progress = (Instant::now(), self.missing.stage());
+        let mut reported_at = Instant::now();
+        let mut last_missing = parts;
+        let mut last_part_at = Instant::now();
+        let mut last_stage = self.missing.stage();
+        let mut advanced_at = Instant::now();
         let mut asked = HashSet::new();
         let mut refused = Vec::new();
         let mut workers = JoinSet::new();
-        let mut last_part = (Instant::now(), parts);
         loop {
             let missing = self.missing.count();
-            let now = self.progress(parts, missing);
-            self.fetcher.view().fetching.store(Some(Arc::new(now)));
+            let progress = self.progress(parts, missing);
+            self.fetcher.view().fetching.store(Some(Arc::new(progress)));
             if missing == 0 {
                 return Ok(());
             }
             self.check_needed()?;
-            if missing != last_part.1 {
-                last_part = (Instant::now(), missing);
-            } else if last_part.0.elapsed() >= self.limits.part_time {
+            // Give up if no part is completed for long, since a dishonest peer could send pieces forever. Give up
+            // sooner if the download does not advance at all, or if peers have deleted this snapshot.
+            if missing != last_missing {
+                last_missing = missing;
+                last_part_at = Instant::now();
+            } else if last_part_at.elapsed() >= self.limits.part_time {
                 return Err(SnapshotError::Incomplete);
             }
-            if self.missing.stage() != progress.1 {
-                progress = (Instant::now(), self.missing.stage());
+            if self.missing.stage() != last_stage {
+                last_stage = self.missing.stage();
+                advanced_at = Instant::now();
             } else if self.is_replaced.load(Ordering::Relaxed)
-                || progress.0.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX)
+                || advanced_at.elapsed() >= Duration::from_millis(SNAPSHOT_SILENCE_MS_MAX)
             {
                 return Err(SnapshotError::Incomplete);
             }
-            if reported.elapsed() >= REPORT_INTERVAL {
-                reported = Instant::now();
-                tracing::info!(target: LOG_TARGET, height = %now.height, "{}", progress_text(&now, begin.elapsed(), last_part.0.elapsed()));
+            if reported_at.elapsed() >= REPORT_INTERVAL {
+                reported_at = Instant::now();
+                let text = progress_text(&progress, begin.elapsed(), last_part_at.elapsed());
+                tracing::info!(target: LOG_TARGET, height = %progress.height, "{text}");
             }
             let mut peers = self.fetcher.peers();
             peers.retain(|peer| !asked.contains(peer));
@@ -217,7 +224,7 @@ impl Download {
                     let _ = self.fetcher.commands.try_send(Command::Penalize(peer, Offence::InvalidAnswer));
                     return None;
                 }
-                // The part may really be too long for this disk, so the peer is not penalized.
+                // Storing failed, as on a full disk. An honest part may be that long, so the peer is not penalized.
                 Err(error) => {
                     tracing::warn!(target: LOG_TARGET, %peer, %error, "cannot store a peer's part of the snapshot");
                     return None;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Time after which a block or the votes of a weak quorum are overdue.
-const PATIENCE: Duration = Duration::from_millis(FOLLOWER_PATIENCE_MS + 2_000);
+const OVERDUE_AFTER: Duration = Duration::from_millis(FOLLOWER_PATIENCE_MS + 2_000);
 
 /// A set of validators, one bit for each.
 type Voters = u64;
@@ -55,7 +55,7 @@ impl World {
             by_hops.push(further);
         }
         let heard = &by_hops[by_hops.len() - 1];
-        // A validator signs only while it hears a quorum.
+        // In this model, a validator signs only while it receives the votes of over two thirds of the weight.
         let signing = validators.clone().filter(|voter| self.has_thirds(heard[*voter], 2) && !self.is_halted);
         let voters = Some(signing.map(|voter| 1 << voter).sum()).filter(|it| self.has_thirds(*it, 2)).unwrap_or(0);
         self.height += u64::from(voters != 0);
@@ -63,7 +63,7 @@ impl World {
         let heights: Vec<u64> = self.nodes.iter().map(|node| node.height).collect();
         for number in 0..self.nodes.len() {
             let hops = by_hops.iter().position(|heard| self.has_thirds(heard[number] & voters, 2));
-            // Blocks can also be fetched from any peer.
+            // A node that hears no quorum of votes still advances, by fetching blocks from its highest peer.
             let peers = self.nodes[number].links.keys().filter(|peer| self.carries(number, **peer));
             let height = if hops.is_some() { Some(self.height) } else { peers.map(|peer| heights[*peer]).max() };
             let has_heard = self.has_thirds(heard[number] & voters, 1);
@@ -80,7 +80,7 @@ impl World {
             }
         }
         for (relay, node) in relayed {
-            // A relay does not repeat its own votes.
+            // A relay passes on only the votes of others, so it delivers nothing if it has heard just its own.
             if heard[relay] & voters & !(if validators.contains(&relay) { 1 << relay } else { 0 }) != 0 {
                 let id = self.id(relay);
                 self.nodes[node].manager.on_votes(&id, true, now);
@@ -130,15 +130,16 @@ impl World {
         let now = self.now();
         let is_missing = |other: &usize| *other != node && !self.nodes[node].links.contains_key(other);
         let missing: Vec<usize> = (0..self.validators()).filter(is_missing).collect();
-        for other in missing.iter().filter(|_| node < self.weights.len()) {
+        let to_dial: &[usize] = if node < self.validators() { &missing } else { &[] };
+        for other in to_dial {
             let (id, address) = (self.nodes[*other].manager.own, self.nodes[*other].address.clone());
             if !self.nodes[node].manager.dials.values().any(|(target, _)| *target == super::super::Target::Peer(id)) {
-                self.nodes[node].manager.dial(id, vec![address], now); // N-35
+                self.nodes[node].manager.dial(id, vec![address], now);
             }
         }
         let Node { manager, height, started, block_at, .. } = &self.nodes[node];
         manager.config.relay_needs.set_own(!missing.is_empty());
-        manager.extras.handles.reception.set_tip(*height, now >= *started.max(block_at) + PATIENCE);
+        manager.extras.handles.reception.set_tip(*height, now >= *started.max(block_at) + OVERDUE_AFTER);
     }
 
     /// Does the work of `GapDetector`.
@@ -167,7 +168,7 @@ impl World {
         let has_source = has_old_source || !feeds.is_empty();
         let reception = &manager.extras.handles.reception;
         let has_changed = reception.set_sources(Sources { has_weak_quorum, relays })
-            | reception.set_hearing(has_weak_quorum || (has_source && now < *heard_at + PATIENCE));
+            | reception.set_hearing(has_weak_quorum || (has_source && now < *heard_at + OVERDUE_AFTER));
         if has_changed {
             manager.review_soon(now);
         }

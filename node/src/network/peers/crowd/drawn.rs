@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Time within which nearly all followers must have a path again, and within which all must, in seconds. The second
-/// covers the longest wait of a needy node.
+/// covers the longest wait of a node that lacks peers.
 const SOON_SECONDS: u64 = 10;
 const WAIT_SECONDS_MAX: u64 = 90;
 /// Time without a change of upstreams that counts as settled, and the time within which that must begin, in seconds. A
@@ -84,8 +84,9 @@ impl Trial {
         for number in 0..sentries.end {
             world.declare(vary(Kind { is_hidden: number < validators && !sentries.is_empty(), ..PUBLIC }, &mut rng));
         }
-        for validator in (0..validators).filter(|_| !sentries.is_empty()) {
-            let own = [0, 1].map(|place| sentries.start + (2 * validator + place) % sentries.len());
+        let hidden_validators = if sentries.is_empty() { 0 } else { validators };
+        for validator in 0..hidden_validators {
+            let own = [0, 1].map(|offset| sentries.start + (2 * validator + offset) % sentries.len());
             world.nodes[validator].reserved = (0..validators).filter(|other| *other != validator).chain(own).collect();
             own.into_iter().for_each(|sentry| world.nodes[sentry].reserved.push(validator));
         }
@@ -119,7 +120,10 @@ impl Trial {
     /// Returns the upstream through which a node claims its hops, unless it is a root.
     fn next_hop(&self, node: usize) -> Option<usize> {
         let own = &self.world.nodes[node];
-        let hops = own.claimed_hops().filter(|_| own.is_running() && !own.kind.is_old && !own.manager.is_root())?;
+        if !own.is_running() || own.kind.is_old || own.manager.is_root() {
+            return None;
+        }
+        let hops = own.claimed_hops()?;
         let is_next =
             |peer: &usize| own.manager.peers.get(&self.world.id(*peer)).is_some_and(|it| it.hops == Some(hops - 1));
         self.world.upstreams(node).into_iter().find(is_next)
@@ -175,7 +179,8 @@ impl Trial {
             let before = changes(self);
             self.run(1);
             let is_calm = changes(self) == before && self.waiting.iter().all(|seconds| *seconds == 0);
-            // Relays come and go while there is nothing to relay.
+            // While some follower cannot get votes at all, it keeps replacing its silent upstreams. That is expected,
+            // so such changes do not count against settling.
             let has_votes = self.followers().iter().all(|node| self.world.nodes[*node].hops.is_some());
             steady = if is_calm || (!has_votes && self.waiting.iter().all(|seconds| *seconds == 0)) {
                 steady + 1
@@ -252,8 +257,9 @@ impl Trial {
                 Fault::Vanish => self.world.kill(node),
             }
         }
-        // A follower that restarts during a fault has only its file.
-        let restarted = self.followers().choose(&mut self.rng).copied().filter(|_| is_hard);
+        // In half of the faults, a follower also restarts, and knows only its bootstrap peers and saved peers.
+        let drawn = self.followers().choose(&mut self.rng).copied();
+        let restarted = if is_hard { drawn } else { None };
         if let Some(follower) = restarted {
             self.trace(|| format!("{follower} restarts"));
             self.world.stop(follower);
@@ -261,7 +267,7 @@ impl Trial {
         }
         self.run(seconds);
         for node in self.followers() {
-            // A start dials up to eight validators from the file, like a first join.
+            // A restarted follower may dial up to `PEERS_WANTED` saved validators at once. Do not count those dials.
             let at_start = if restarted == Some(node) { PEERS_WANTED } else { 0 };
             let visits = self.world.nodes[node].visits.saturating_sub(at_start) as u64;
             assert!(
@@ -290,7 +296,8 @@ fn waits(seed: u64, is_traced: bool) -> Vec<u64> {
     trial.trace(|| format!("weights {:?}, sentries {:?}", trial.world.weights, trial.sentries));
     trial.trace(|| format!("{:#?}", Vec::from_iter(trial.world.nodes.iter().map(|node| format!("{:?}", node.kind)))));
     trial.settle();
-    trial.waits.clear(); // `launch` measures the first joins
+    // Discard the waits of the first joins. This test measures recovery from faults, and `launch.rs` measures joins.
+    trial.waits.clear();
     (0..3).for_each(|_| trial.suffer());
     trial.waits
 }

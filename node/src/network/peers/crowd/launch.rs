@@ -32,7 +32,7 @@ impl Launch {
     fn check(&self, seed: u64) {
         let public = Kind { places: self.places, ..PUBLIC };
         let mut world = World::new(seed, self.validators, public);
-        // The seeds are validators in some networks, and nodes of their own in others.
+        // The bootstrap nodes are validators if the random seed is even, and separate public nodes if it is odd.
         let seeds =
             [0, 1, 2].map(|founder| if seed.is_multiple_of(2) { founder } else { world.add(public, &[founder]) });
         world.run(5);
@@ -72,12 +72,12 @@ impl Launch {
         let interrupted = followers.iter().filter(|follower| follower.outage > 0).count();
         let validators = || world.nodes[..self.validators].iter().map(|node| &node.manager);
         let peers = validators().map(|manager| holders(&manager.peers).count()).sum::<usize>() / self.validators;
-        let takers = validators().map(|manager| manager.subscribers.count()).max().unwrap();
+        let subscribers = validators().map(|manager| manager.subscribers.count()).max().unwrap();
         let connections = world.nodes.iter().map(|node| node.accepted).sum::<usize>() / followers.len();
         let report = format!(
             "seed {seed}: half have a lasting path after {median} s, 99 % after {most} s, all after {all} s, in at most \
              {hops_max} hops and with {connections} connections each; {interrupted} lose it, for at most {outage} s; a \
-             validator has {peers} followers on average, and relays to at most {takers}"
+             validator has {peers} followers on average, and relays to at most {subscribers}"
         );
         println!("{report}");
         assert!(most <= 30 && all <= 120 && hops_max <= 4 && outage <= 30, "{report}");
