@@ -46,8 +46,9 @@ jobs:
       checks: ${{ steps.list.outputs.checks }}
     steps:
       - uses: actions/checkout@v4
+      # `size` needs 40 GB of disk, and a runner promises 14.
       - id: list
-        run: echo "checks=$(.ci/long --list | jq --raw-input --null-input --compact-output '[inputs]')" >> "$GITHUB_OUTPUT"
+        run: echo "checks=$(.ci/long --list | grep -vx size | jq --raw-input --null-input --compact-output '[inputs]')" >> "$GITHUB_OUTPUT"
 
   long:
     needs: list

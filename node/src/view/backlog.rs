@@ -8,6 +8,22 @@
 //!
 //! Payments in the pool are work for everybody, and count against all callers. A payment that is not
 //! verified yet may be forged, so it counts only against the [`CallerGroup`] through which it came.
+//!
+//! # Thresholds
+//!
+//! The groups are the operator, the web pages and the public endpoint. A group's *backlog* is its payments that await
+//! admission, plus all uncontested payments of the last 3 s that are not final. Its limit is the number that become
+//! final, at the rate of the last second, in 300 ms plus the expected latency, and at least 768. For a second after a
+//! refusal the group is *overloaded*, and these figures are 100 ms and 256.
+//!
+//! Once the backlog and the events that the caller's server has yet to report reach the limit, an unknown payment is
+//! refused as *busy* before its signatures are checked, unless
+//!
+//! - nothing became final in the last second (3 s if overloaded), as on an idle node or during a halt;
+//! - the group is not overloaded, and has exceeded the limit for less than a second and by less than 4,096; or
+//! - the payment's fee rate is at least 1.5 times the geometric mean of the recent ones.
+//!
+//! A node whose ledger is behind (`STORE.md` D-10) refuses all unknown payments of its callers, whatever their fee.
 
 mod usual;
 

@@ -14,6 +14,15 @@
 //! overload                    150   170   140 │  260       │ the usual time stays at 30
 //! slower link                 830   830   830 │  830   840 │ the usual time is 830
 //! ```
+//!
+//! Mean times are measured in *rounds* of one second, or of that mean if it is longer. The estimate is at most 2 s.
+//!
+//! - Each payment that finds at most 32 others in progress moves the estimate towards its own time.
+//! - If the last three rounds were all faster, the estimate falls to the slowest of them.
+//! - A round is *slow* if it ends within a second of a refusal, and its mean exceeds the estimate by more than 105 ms.
+//!   Three slow rounds in a row, within 100 ms of each other, start a probe with the slowest of them. If neither of the
+//!   next two rounds exceeds that by more than 50 ms, it becomes the estimate. Otherwise the next probe needs twice as
+//!   many slow rounds, up to 24, until the refusals end.
 
 use super::{QUEUED_MS_MAX, WINDOW_MS, average, millis_between};
 use std::collections::VecDeque;
