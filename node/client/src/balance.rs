@@ -71,7 +71,8 @@ pub(crate) struct Survey {
     pub(crate) height: Option<u64>,
     /// Number of addresses up to and including the last one that has been used.
     pub(crate) used: usize,
-    /// The first block from which `used` also counts the addresses that were emptied, if it counts any.
+    /// The first block whose transactions the node knows, if it says. An address that was emptied before that block
+    /// looks unused, so `used` may be too low.
     pub(crate) known_from: Option<u64>,
     pub(crate) view: View,
 }

@@ -23,8 +23,8 @@ pub fn with_copies(
 ) -> Result<u64, StoreError> {
     let ledger = published.overlay().clone();
     let mut repaired = 0;
-    // Each group is checked, and then stored. A block that closes an epoch begins a new group, since its check reads
-    // the blocks below it from the disk.
+    // Copies are checked and stored in groups. A block that closes an epoch begins a new group, because checking it
+    // reads the preceding blocks from the disk, so those must be repaired first.
     for group in copies.chunk_by(|a, b| a.block.header.height < b.block.header.height && !b.block.closing.closes()) {
         let damaged = blocks.damaged();
         let mut proven = Vec::new();
@@ -66,7 +66,7 @@ fn is_of_chain(
     let CommittedBlock { block, commit } = copy;
     let header = &block.header;
     let network = genesis.hash();
-    // The block of a snapshot is not indexed, but a stored path leads to it.
+    // The ledger's index of block hashes omits a snapshot's block, but the stored header path ends with that block.
     let is_known = StoreFile::Ledger.read(|| {
         let is_indexed = ledger.height_of(&header.hash())? == Some(header.height);
         let is_last = |path: Vec<_>| path.last().is_some_and(|last: &SignedHeader| last.header == *header);

@@ -48,8 +48,8 @@ impl Budget<'_> {
                 rows_bytes: published.overlay().base().block_rows_bytes(),
                 shortage_bytes: DISK_FREE_BYTES_WARNED.saturating_sub(free_bytes),
             };
-            // Rows of blocks that are gone must not push out further blocks. A low disk cannot wait for that sweep,
-            // and the rows below a gap belong to blocks that are kept (D-28).
+            // Index rows of pruned blocks count against the budget until they are swept, so sweep before pruning more.
+            // Skip that if the disk is too low to wait, or if it would delete the rows of blocks before a gap (D-28).
             let has_gap = blocks.kept().ranges().count() > 1;
             if usage.cut(self.bytes).is_some() && usage.shortage_bytes == 0 && !has_gap {
                 sweep_waiting(published, blocks.first(), stopped)?;
@@ -57,7 +57,7 @@ impl Budget<'_> {
             }
             let Some(cut) = usage.cut(self.bytes).filter(|_| !stopped.load(Ordering::Relaxed)) else { break };
             let before = lowest();
-            // The blocks before a gap can only go together.
+            // Blocks before a gap in the stored chain can only be pruned all at once, so never cut below the gap's end.
             prune(published, blocks, cut.max(blocks.first()).min(self.floor), genesis, stopped)?;
             if lowest() == before {
                 break;
@@ -89,7 +89,7 @@ impl Usage {
             let excess_bytes = used_bytes - budget_bytes + budget_bytes / SLACK_DIVISOR;
             surplus_bytes = (u128::from(excess_bytes) * u128::from(blocks_bytes)).div_ceil(u128::from(used_bytes));
         }
-        // Removed rows leave free pages in the ledger's file, so only the blocks themselves relieve the disk.
+        // Deleting index rows does not shrink the ledger's file, so blocks alone must make up for a low disk.
         surplus_bytes = surplus_bytes.max(self.shortage_bytes.into());
         let mut cut = None;
         for (end, bytes) in &self.pieces {

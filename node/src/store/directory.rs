@@ -73,7 +73,7 @@ impl DirectoryLock {
         if is_missing(&path) {
             return Self::holding([None, directory], dir);
         }
-        // NFS locks only files that are open for writing.
+        // NFS locks only files that are open for writing. Fall back to reading for a read-only mount.
         let file = File::options().read(true).write(true).open(&path).or_else(|_| File::open(&path));
         let file = file.map_err(failed("open the lock file", &path))?;
         lock(&file, dir)?;
@@ -146,7 +146,7 @@ fn lock_directory(dir: &Path) -> Result<Option<FileLock>, StoreError> {
     };
     let directory = try_lock(dir)?;
     if is_missing(&dir.join(LOCK_FILE)) {
-        // Earlier releases lock their databases, but not the directory.
+        // A node of an earlier release does not lock the directory, but the lock on its ledger shows that it runs.
         try_lock(&dir.join(StoreFile::Ledger.name()))?;
     }
     Ok(directory)

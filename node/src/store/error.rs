@@ -309,7 +309,7 @@ impl StoreError {
         match self {
             Self::Corrupt { file, .. } => Some(*file),
             Self::Io { what: READ_BLOCK, .. } => Some(StoreFile::Blocks),
-            // A later version is no damage, and must not be "repaired".
+            // Only a file of an earlier version may be rebuilt. A repair would destroy a newer program's valid file.
             Self::OtherVersion { file, found, supported } if found < supported => Some(*file),
             Self::Ledger(error) => error.damaged(),
             _ => None,
@@ -371,7 +371,7 @@ impl StoreFile {
                 "use the program that wrote it, and keep the file: it protects the validator from signing twice"
             }
             Self::Journal => "use the program that wrote it, or run `timed db repair` to rebuild this file",
-            // A ledger is refused only if the blocks cannot rebuild it.
+            // An outdated ledger is refused only if the stored blocks cannot rebuild it, so it needs a new sync too.
             Self::Blocks | Self::Ledger => {
                 "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
             }

@@ -43,7 +43,7 @@ impl LongWork {
                 }
             }
         };
-        // Without a thread, the work is only silent.
+        // If the thread cannot be started, the work goes on without progress messages.
         let _ = std::thread::Builder::new().name("progress".to_owned()).spawn(report);
         work
     }

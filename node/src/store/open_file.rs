@@ -36,7 +36,8 @@ impl OpenFile {
     /// Watches a file that belongs at `path`, and was just opened as `name`.
     pub(super) fn new(file: File, path: &Path, name: &Path) -> Self {
         let id = file.metadata().ok().as_ref().and_then(file_id);
-        // A file that was deleted just now has no id either, but must be reported.
+        // If the name and the handle yield no common id, the file system cannot be watched. A missing name does not
+        // count here: it means that the file was deleted just now, which must be reported.
         let is_anonymous =
             name.metadata().is_ok_and(|named| file_id(&named).is_none_or(|named| id.is_some_and(|id| id != named)));
         Self { file, path: anchored(path), id, is_anonymous }
@@ -51,13 +52,13 @@ impl OpenFile {
     pub(super) fn place(&self) -> Place {
         let is_at_path = match self.path.metadata() {
             Ok(found) => file_id(&found) == self.id || self.has_name(&self.path),
-            // A failing disk proves nothing about names, and the next write reports it.
+            // Other errors, as of a failing disk, do not mean that the file was moved. The next write reports them.
             Err(error) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
         if is_at_path || self.is_anonymous {
             return Place::AtPath;
         }
-        // A further rename can come between reading the name and checking it.
+        // Try twice, since the file may be renamed again between reading its name and checking that name.
         let name = (0..2).find_map(|_| present_name(&self.file).filter(|name| self.has_name(name) && !is_doomed(name)));
         name.map_or(
             Place::Nowhere,

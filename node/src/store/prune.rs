@@ -41,11 +41,11 @@ pub fn prune(
         blocks.begin_at(first);
     }
     let table_blocks = blocks.files().table_blocks()?;
-    // A damaged table of blocks waits for its repair, and must not hold up the sweep.
+    // Sweep the ledger's indexes before returning this error, so that damaged blocks do not hold up the sweep.
     let removed = remove_hidden(blocks, stopped);
     sweep(published, blocks.first(), stopped)?;
     removed?;
-    // Freed pages are used again, so compaction pays only if most of a file was freed.
+    // redb reuses freed pages, so compacting the file pays only if most of its blocks were removed.
     if !stopped.load(Ordering::Relaxed) && table_blocks > 2 * blocks.files().table_blocks()? {
         blocks.files().shrink_table()?;
     }

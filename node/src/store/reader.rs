@@ -230,7 +230,7 @@ impl ChainReader {
         if self.known_from() <= Height(1) {
             return Ok(Some(0));
         }
-        // The first block is that of the snapshot or a later one, and times rise with the height (B-5).
+        // Times rise with the height (B-5), so all blocks dated after the first stored one are here and indexed.
         StoreFile::Ledger.read(|| self.ledger().base().first_block_ms())
     }
 
@@ -267,7 +267,7 @@ impl ChainReader {
     ) -> Result<Vec<SignedHeader>, StoreError> {
         loop {
             let begin = self.first_block();
-            // Not the pinned ledger, which lacks the headers of blocks that were pruned since.
+            // Use the latest ledger: a pinned one lacks the headers that stand in for blocks pruned since.
             let ledger = self.published.overlay().clone();
             let path = self.skips.path_to(height, first, checkpoint, &ledger, |height| self.blocks.block(height));
             // Retry if blocks were pruned meanwhile; the ledger now has headers in their place.
@@ -335,7 +335,7 @@ impl ChainReader {
     /// # Errors
     /// Storage failed.
     pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, StoreError> {
-        // The rows of pruned blocks may wait for a sweep.
+        // Index rows outlive a pruned block until the next sweep, so check that the block is still kept.
         Ok(StoreFile::Ledger.read(|| self.ledger().height_of(hash))?.filter(|height| self.blocks.has(*height)))
     }
 
@@ -423,7 +423,7 @@ impl ChainReader {
         limit: usize,
     ) -> Result<Vec<(Height, u32, Txid)>, StoreError> {
         let mut found = StoreFile::Ledger.read(|| self.ledger().transactions_of(owner, before, limit))?;
-        // Pruning leaves a marker for each owner.
+        // Pruning leaves each owner's last pruned row in the index as a marker. Hide rows whose block is gone.
         found.retain(|(height, ..)| self.blocks.has(*height));
         Ok(found)
     }
@@ -445,7 +445,7 @@ impl ChainReader {
         if file.read(|| ledger.base().memos_end())? < ledger.base().height() {
             return Ok(None);
         }
-        // Rows of pruned blocks may still be there.
+        // The index may still have rows of pruned blocks, so search only from the first kept block on.
         let lowest = self.kept().iter().next().unwrap_or_default();
         file.read(|| ledger.transactions_with_memo(owner, memo, lowest, before, limit)).map(Some)
     }

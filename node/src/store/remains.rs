@@ -50,7 +50,7 @@ impl Remains {
         let files = open_files()?;
         let base = Base::of(&database)?;
         let written = files.written(base.height())?;
-        // A relaunch from before a damaged block would lose the payments of the later ones.
+        // Refuse if intact blocks follow a damaged one: a new network founded on this state would lose their payments.
         if files.last_beyond(written)?.is_some() {
             return Err(files.fault(written.last.next(), "later blocks depend on it"));
         }
@@ -58,7 +58,8 @@ impl Remains {
             let cause = "it is missing; bring back the node's blocks, or run the node until it has fetched them";
             return Err(files.fault(written.last.next(), cause));
         }
-        // A checkpoint above the journal's tip would make that journal look like an old copy (D-16).
+        // The replay may write a checkpoint, so stop at the blocks that the journal has certainly recorded. Beside a
+        // later checkpoint, the journal would look like an old copy (D-16).
         let recorded = base.blocks(files, written.recorded(base.height()))?;
         let replayed = Some(replay(Base::of(&database)?, &recorded, &genesis.params)?);
         let (file, (ledger, state)) = match replayed.filter(|(ledger, _)| ledger.tip() == recorded.tip()) {

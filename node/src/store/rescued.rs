@@ -62,7 +62,7 @@ pub(super) fn save_all(
         let (of_history, marked, of_data) = until_quiet(dir, &is_hurried, attempt);
         journal.outdate_copies();
         journal.history.iter().for_each(OpenHistory::leave_copy);
-        // The data may never fit on a full disk, and each attempt would fill that again.
+        // Retry while the directory refuses writes, but not on a full disk: each attempt would only fill it again.
         let refusal = marked.err().filter(|error| error.kind() != io::ErrorKind::StorageFull && !is_hurried());
         match (of_history, refusal.map(failed("save data in", dir))) {
             (Err(error), _) if is_hurried() => return format!("the node {error}. {HISTORY_LOST}. Also, {of_data}"),

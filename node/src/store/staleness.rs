@@ -126,7 +126,8 @@ pub(crate) fn staleness(
             return Some(Stale::Blocks);
         }
         let blocks = base.blocks(files, written.last).ok()?;
-        // After a crash, the ledger lacks the epochs of the last blocks.
+        // Checking our precommits needs the validator sets of the last blocks. After a crash, the ledger's file lacks
+        // those, so replay the blocks above its checkpoint.
         let needs_epochs = extent.is_newer_than(head.tip) && extent.may_outrun(history) && base.height() < written.last;
         let ledger = if needs_epochs { replay(base, &blocks, &params()?).ok()?.0 } else { Overlay::new(base) };
         judge(history, None, Some(StoredChain { extent, blocks: &blocks, ledger: &ledger })).ok()?
@@ -145,16 +146,19 @@ pub(super) fn judge(
     chain: Option<StoredChain<'_>>,
 ) -> Result<Option<Stale>, StoreError> {
     let Some((tip, head)) = history.head.as_ref().and_then(|it| Some((it.tip, it.history()?))) else { return Ok(None) };
-    // Earlier releases note their paths only at the start.
+    // Look for the real history at the paths of the last signature, and of the last start, which is all that earlier
+    // releases record.
     let roles = Vec::from_iter(site.iter().flat_map(|it| [noted_role(it.dir), Role::at_last_start(it.dir)]).flatten());
     if let Some(proof) = site.and_then(|site| roles.iter().find_map(|role| real_history(history, head, site, role))) {
         return Ok(Some(proof));
     }
-    // A doubted or retired history signs nothing anyway. Vouching declares that earlier signatures no longer count.
+    // Nothing needs proving if the history cannot sign anyway (in doubt or retired), or if the operator has declared
+    // that the key's earlier signatures no longer count.
     if head.doubt.is_some() || head.is_retired || history.provenance() == Some(Provenance::Vouched) {
         return Ok(None);
     }
-    // A history that was begun anew has low entry numbers too. It is complete only from a later block on.
+    // A note of a higher entry number proves that the key has signed more. But a history that replaced a lost one
+    // counts from the start again, so ignore notes while it cannot sign, and notes from below its tip.
     if let Some(site) = site.filter(|_| history.is_complete()) {
         let dirs = roles.iter().map(|role| role.dir.as_path()).chain([site.dir]);
         let noted = dirs.flat_map(|dir| noted_entries(dir, site.file, head.key, site.network));
@@ -208,7 +212,7 @@ fn has_later_precommit(
     StoredChain { blocks, ledger, .. }: StoredChain<'_>,
 ) -> Result<bool, StoreError> {
     let records: Vec<_> = history.records().cloned().collect();
-    // Signatures from before a suspension are expected (D-15).
+    // Signing was already suspended for signatures up to this time (D-15), so those prove nothing new.
     let excused_ms = history.suspension().map_or(0, |suspension| suspension.after_ms);
     let epoch = |epoch| StoreFile::Ledger.read(|| ledger.epoch(epoch));
     let mut height = tip.next().max(blocks.first());
@@ -217,12 +221,12 @@ fn has_later_precommit(
         let block = blocks.block(height)?.ok_or_else(missing)?;
         let header = &block.block.header;
         let Some(own) = epoch(header.epoch)?.ok_or_else(missing)?.validators.index_of(key) else {
-            // A new key on an old node would otherwise wait for every block to be read.
+            // The key is no validator in this epoch. Skip the epoch, or a new key's start would read every block.
             let Some(next) = epoch(header.epoch.next())? else { break };
             height = next.first;
             continue;
         };
-        // The next block carries the late precommits, too.
+        // Precommits that arrived after the quorum are only in the next block's `parent_commit`, so check both.
         let next = blocks.block(height.next())?;
         let mut commits = next.iter().flat_map(|next| &next.block.parent_commit).chain([&block.commit]);
         if header.time_ms > excused_ms && commits.any(|commit| has_unrecorded_precommit(commit, own, &records)) {
@@ -266,7 +270,7 @@ impl fmt::Display for Stale {
                         let (from, to) = (word(from), word(to));
                         write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
                     }
-                    // The history alone would leave both nodes unable to sign.
+                    // Advise moving the blocks too: if the history is parted from its blocks, neither node can sign.
                     RealData::Original { from, to } => {
                         let (from, to) = (word(from), word(to));
                         write!(

@@ -60,7 +60,7 @@ impl Held {
             Content::Segment { number, disk, last_block, modified } => {
                 let end = blocks.end_of(*number);
                 let date = self.open.file.metadata().and_then(|file| file.modified()).ok();
-                // An unchanged file is not read, so that a hung disk holds up only the next block.
+                // Read the segment only if it has changed, so that a hung disk does not block each periodic check.
                 let has_changed = std::mem::replace(modified, date) != date || end != *last_block;
                 has_changed
                     && std::mem::replace(last_block, end.filter(|end| has_place(disk, *end)))
@@ -72,7 +72,7 @@ impl Held {
             _ if self.is_overwritten => Err(format!("{path} was overwritten or emptied")),
             Place::Elsewhere(name) if !self.open.path.exists() => Ok(Some(self.open.moved_to(&name))),
             Place::AtPath => Ok(None),
-            _ if self.open.has_name(&self.open.path) => Ok(None), // moved back just now
+            _ if self.open.has_name(&self.open.path) => Ok(None), // the file was moved back since `place` looked
             _ => Err(format!("{path} was deleted, replaced or moved to another disk")),
         }
     }
@@ -127,7 +127,8 @@ impl WatchedFiles {
         self.is_lost.load(Ordering::Relaxed)
     }
 
-    /// Looks for all files of `chain`, and logs any change. If one is lost, it saves what it can, and fails once.
+    /// Checks that the node's files are still in place, and logs any that were moved. If one was deleted or
+    /// overwritten, rescues the data that is still open or cached, and returns an error. Later calls do nothing.
     pub(crate) fn check(
         chain: &ChainReader,
         journal: &mut JournalFile,
@@ -148,7 +149,7 @@ impl WatchedFiles {
 
     fn show(&self, warnings: impl IntoIterator<Item = String>) {
         let mut warnings = Vec::from_iter(warnings);
-        warnings.dedup(); // the files of a directory that was moved
+        warnings.dedup(); // all files of a renamed directory yield the same warning
         let before = self.warnings.swap(Arc::new(warnings.clone()));
         warnings.iter().filter(|warning| !before.contains(warning)).for_each(|warning| tracing::error!("{warning}"));
         if warnings.is_empty() && !before.is_empty() {

@@ -15,7 +15,7 @@ impl Wallet {
         order.check()?;
         let id = order.id.as_deref().unwrap_or_default();
         let refusal = |why: &str| Error::input(format!("{txid} is not the payment of the id {id:?}: {why}"));
-        // A copy may have paid from a later address.
+        // Derive the keys up to the gap limit, since a copy of the wallet may have paid from an address unused here.
         self.keys.owners(self.owners().await?.len() + GAP);
         let mut open = self.journal.lock().await?;
         if let Some(done) = open.payment_of_id(id).await? {
@@ -24,7 +24,7 @@ impl Wallet {
         }
         let mut record = match open.take(|record| record.facts.id == order.id) {
             Some(record) if record.facts.key != order.key() => return Err(Error::IdInUse(id.to_owned())),
-            // An adoption was interrupted. The order itself finishes it.
+            // An interrupted call has already saved this transaction. Paying the order will complete the record.
             Some(record) if record.live().iter().any(|attempt| attempt.txid() == txid) => return Ok(()),
             Some(record) if record.is_idle() && record.live().is_empty() => record,
             Some(record) => return Err(unfinished(&record, "has the same id")),

@@ -60,7 +60,7 @@ impl Fits {
     /// Fails if a payment fits, unless the order is to be paid `again`.
     fn check(self, again: bool, mut warn: impl FnMut(String)) -> Result<(), Error> {
         let all: Vec<String> = self.finals.iter().chain(&self.pending).map(Txid::to_string).collect();
-        // The error names only one.
+        // The error below names only one payment, and there is none with `again`. So list them all in a warning.
         if all.len() > usize::from(!again) {
             warn(format!("equal payments by copies of this wallet: {}", all.join(", ")));
         }
@@ -120,7 +120,7 @@ impl Wallet {
         let open = self.journal.lock().await?;
         let search = Search { wallet: self, addresses, key: String::new(), open: &open, resumed: cancelled };
         let mut progress = search.progress().await;
-        // A payment warns of missing blocks once, and then goes on after them. Here they count each time.
+        // If the last search ran at a node that lacked old blocks, start over, so that the gap is reported again.
         if progress.lacks_below > 0 {
             progress = Progress { payments: progress.payments, ..Progress::default() };
         }
@@ -140,7 +140,7 @@ impl Wallet {
         observer: &mut impl Observer,
     ) -> Result<(), Error> {
         let facts = &record.facts;
-        // A list without an id may be paid any number of times.
+        // Only an id, a request or a refund must be paid once. Other orders, even payee lists, may be repeated.
         if facts.id.is_none() && facts.topic.as_ref().is_none_or(|topic| topic.starts_with("list-")) {
             return Ok(());
         }
@@ -204,23 +204,23 @@ impl Search<'_> {
 
     async fn at_one_node(&self, mut progress: Progress, is_strict: bool) -> Result<Copies, Error> {
         let chain = &self.wallet.chain;
-        // A copy may have paid from a later address.
+        // Search up to the gap limit, since a copy of the wallet may have paid from an address unused here.
         let owners = self.wallet.keys.owners(self.addresses + GAP);
         let mut listing = self.list(&owners, progress.next).await?;
         if listing.first_block() < progress.lacks_below {
-            // This node has blocks that an earlier one lacked.
+            // This node has old blocks that the node of an earlier search lacked, so search again from the start.
             progress = Progress { payments: progress.payments, ..Progress::default() };
             listing = self.list(&owners, 0).await?;
         }
         let mut gap = chain.ensure_complete(&listing, progress.next, 0).await.err();
         let mut next = progress.next.max(chain.complete_up_to(&listing).saturating_add(1));
-        // Addresses that were found or handed out since have not been searched in the earlier blocks.
+        // The saved progress covers only the addresses known at that time. Search newer ones from the first block.
         let added = owners.get(progress.addresses..).filter(|added| progress.next > 0 && !added.is_empty());
         if let Some(added) = added {
             let mut earlier = self.list(added, 0).await?;
             if let Err(lack) = chain.ensure_complete(&earlier, 0, 0).await {
                 progress.lacks_below = progress.lacks_below.max(earlier.first_block());
-                // The gap limit moves with each new address. Only addresses in use are worth a warning.
+                // Warn of missing blocks only for an address in use. Each new address adds an unused one to the search.
                 gap = gap.or((self.addresses > progress.addresses).then_some(lack));
             }
             next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
@@ -235,7 +235,8 @@ impl Search<'_> {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
         };
-        // The search for addresses may have reached another node than this one.
+        // This node may have older blocks than the one that the wallet's addresses were discovered at. Then a copy of
+        // the wallet may have paid from an address that is still unknown.
         let is_unsearched = shown_from(listing.view.info.first_block.0) < self.wallet.searched_from().await?;
         if is_unsearched && !is_removed(Safeguard::SearchAgain) {
             doubt.get_or_insert_with(|| Error::input("not all its addresses were searched"));
@@ -253,7 +254,7 @@ impl Search<'_> {
             }
         }
         let tip = listing.view.info.blocks.0;
-        // An invented height would hide later blocks for good.
+        // Save progress only if the node's tip is proven. An invented height would make all later searches skip blocks.
         if (is_worth_saving || !finals.is_empty()) && chain.reach(tip).await.is_ok() {
             progress.next = next;
             progress.addresses = owners.len();
@@ -270,7 +271,7 @@ impl Search<'_> {
     }
 
     async fn list(&self, owners: &[Owner], from: u64) -> Result<Listing, Error> {
-        // Only a list with a first block is narrowed to the active addresses.
+        // `list` skips inactive addresses only if `from` is above 0, so a wallet with many addresses starts at block 1.
         let from = from.max(self.has_many_addresses().into());
         self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(owners, Extent::ALL) }).await
     }

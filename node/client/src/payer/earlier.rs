@@ -60,7 +60,7 @@ impl Wallet {
         if order.kind != Kind::Refund && (!is_guarded_request(order) || order.memo.is_empty()) {
             return Ok((Vec::new(), None));
         }
-        // A copy of the wallet may have paid from a later address.
+        // Derive the keys up to the gap limit, since a copy of the wallet may have paid from an address unused here.
         self.keys.owners(run.owners.len() + GAP);
         self.at_best_node(|must_know| self.look_up_at_one_node(run, must_know)).await
     }
@@ -68,14 +68,14 @@ impl Wallet {
     async fn look_up_at_one_node(&self, run: &Run<'_>, must_know: bool) -> Result<Doubted<Vec<Sighting>>, Error> {
         let order = run.order;
         let (payee, _) = order.payee();
-        // These amounts depend on all earlier payments.
+        // The amount of a remainder or a refund depends on every earlier payment, so the list must be complete.
         let is_strict = order.rest || order.kind == Kind::Refund && !order.again;
         let mut owners = run.owners.clone();
         owners.extend((order.kind == Kind::Once && !owners.contains(&payee)).then_some(payee));
         let count = if is_strict { usize::MAX } else { SEARCHED_MAX };
         let extent = Extent { count, since_ms: order.since_ms, rewards: false };
-        // Every payment of interest is in the payee's history too. That does not say which are own, so all of its
-        // entries have to be read, and it is used only if they are few.
+        // For a wallet with many addresses, it is cheaper to list the payee's history. But that does not show which
+        // payments are ours, so each entry must be fetched. If there are too many, list our own addresses after all.
         let mut by_payee = owners.len() > FEW_ADDRESSES;
         let (listing, cutoff) = loop {
             let listed = if by_payee { std::slice::from_ref(&payee) } else { &owners };
@@ -113,7 +113,8 @@ impl Wallet {
             return Ok((sightings, None));
         }
         let gap = self.chain.ensure_complete(&listing, 0, from_ms).await.err();
-        // Only archive nodes have all blocks that a request without a date may be paid in.
+        // Missing blocks are an error for a dated request. An undated one could have been paid in any block, and only
+        // archive nodes have all, so it gets a warning.
         let is_refused = must_know || gap.is_some() && order.since_ms > 0;
         match gap.or(self.chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_refused => Err(doubt),
@@ -176,7 +177,7 @@ impl Wallet {
             (rest, _) if order.rest => earlier.paying = Some(rest),
             (Amount::ZERO, Some(txid)) => return Err(Error::AlreadyPaid(txid)),
             (rest, Some(txid)) => return Err(Error::PartlyPaid { txid, paid, rest }),
-            // A link may be meant for many payers, and a stranger must not be able to block it.
+            // Only others have paid. A request may be meant for many payers, so a stranger's payment must not block it.
             (_, None) => {}
         }
         Ok(tell(run, earlier))
@@ -254,7 +255,7 @@ pub(super) async fn refuse_repeat(order: &Order, open: &Open<'_>, resumed: Optio
     if let Some(txid) = paid_before.filter(|txid| resumed.is_none_or(|record| !record.has(*txid))) {
         return Err(Error::AlreadyPaid(txid));
     }
-    // The whole amount and its rest have different keys.
+    // Compare by topic, since orders for a request's whole amount and for its remainder have different keys.
     let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
     open.records.iter().find(is_related).map_or(Ok(()), |record| Err(unfinished(record, "pays the same request")))
 }

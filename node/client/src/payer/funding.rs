@@ -107,7 +107,7 @@ impl Wallet {
     /// addresses can pay.
     #[cfg(target_family = "wasm")]
     pub(crate) async fn quote(&self, order: &Order) -> Result<Amount, Error> {
-        // An order of everything would search all addresses first, which takes seconds.
+        // Start as for a plain order: one that sends everything would first search all addresses, which takes seconds.
         let plain = Order { kind: Kind::Plain, ..order.clone() };
         match self.estimate(&Run { order, ..self.start(&plain).await? }).await {
             Err(Error::Build(BuildError::Coins(_))) => self.estimate_fee(order).await,
@@ -120,7 +120,7 @@ impl Wallet {
         let offer = self.offer(run, None, &BTreeSet::new()).await?;
         let target = target(run.order, &run.order.outputs, &offer)?;
         let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
-            // The offer has only the largest coins.
+            // The offer has only the largest coins, so ask for the balance: the money may exist, in too many pieces.
             Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
                 match Amount(self.survey(run, Recheck::Funded).await?.balance.spendable) {
                     available if available < needed => Err(SelectionError::Insufficient { needed, available }),
@@ -182,7 +182,8 @@ impl Wallet {
         let anchor = anchor(resumed);
         let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
         if anchor.is_some() && first.is_none() {
-            // The node does not offer the coin, probably because it has the last attempt.
+            // Every retry must spend the same first coin, so that at most one succeeds. The node does not offer that
+            // coin, probably because it has the last attempt, so send that attempt again.
             return Ok(Continue(None));
         }
         let mut free = offer.free(run, &reserved(open));
@@ -255,7 +256,7 @@ impl Wallet {
             return Ok(Step::Wait(lie.unwrap_or(Error::Busy)));
         }
         self.chain.ensure_recent(&survey.view)?;
-        // The cache may stem from a node that was wrong. This renews it for the next try.
+        // Before reporting a lack of money, bypass the cached balances, which may stem from a node that was wrong.
         if run.owners.len() > FEW_ADDRESSES
             && self.survey(run, Recheck::All).await?.balance.spendable.saturating_sub(held) >= needed
         {
@@ -375,7 +376,7 @@ pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer)
     let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
     let more_signers = order.cosigner().iter().len();
     let target = Target { outputs, memo: &order.memo, more_signers, entry_slots: offer.entry_slots, fee_rate, limits };
-    // The messages of these errors name the limits of the first rule set.
+    // The messages of `BuildError` name the limits of the first rule set, so reword them with the limits in force.
     check_target(target).map_err(|error| {
         Error::Limit(match error {
             BuildError::Dust(amount) => {

@@ -41,7 +41,8 @@ fn not_final(record: &Record, error: Error) -> PayFailure {
     let Some(live) = record.latest().map(Transaction::txid) else { return error.into() };
     match error {
         Error::Unfinished { txid, .. } if record.has(txid) => error.into(),
-        // Repeating the call would never help, since the other payment has to be finished or cancelled.
+        // Another payment blocks this order until it is finished or cancelled. Keep that error, since `NotFinal` would
+        // invite retries that cannot succeed.
         Error::Unfinished { txid, why } => {
             Error::Unfinished { txid, why: format!("{why} (this order's earlier try {live} may still become final)") }
                 .into()
@@ -71,9 +72,10 @@ impl Wallet {
         if is_told || is_removed(Safeguard::LiveAttempt) {
             return Err(error.into());
         }
-        // A journal that cannot be read hides whether there is an attempt, so that error comes first.
+        // If the journal is unreadable, return that error instead, since an earlier attempt may still be live.
         let open = self.journal.peek().await?;
-        // Read after the records, since a payment enters `done/` before it leaves them.
+        // Look for a finished payment after reading the open records. A payment is written to `done/` before its record
+        // is removed, so in this order it cannot be missed in both.
         if let Some(id) = &order.id
             && let Some(done) = open.payment_of_id(id).await?.filter(|done| !done.is_foreign && done.key == order.key())
         {
@@ -82,7 +84,7 @@ impl Wallet {
         }
         let may_have_left = |record: &Record| record.live().iter().any(|attempt| Some(attempt.txid()) != unsigned);
         let Some(record) = live_record(&open, order, &may_have_left) else {
-            // The call for which this one has waited may have just paid the request.
+            // No attempt is live, but a concurrent call that this one waited for may have just paid the request.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
             let paid = if may_be_paid { open.payment_of(&order.released_key()).await? } else { None };
             return Err(paid.map_or(error, Error::AlreadyPaid).into());
@@ -90,7 +92,8 @@ impl Wallet {
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));
         }
-        // An equal plain order that is running is another payment. Only under the lock can it be told from an earlier try.
+        // Without an id, an equal record is our earlier try only if no other call is working on it. Telling that needs
+        // the journal's lock, so without the lock, report the doubt.
         let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
             let doubt =
                 unfinished(record, format!("may be an earlier try; this one failed ({})", error.without_assurance()));

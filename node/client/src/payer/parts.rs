@@ -54,7 +54,7 @@ impl Wallet {
     ) -> Result<Vec<Transaction>, Error> {
         let mut taken: BTreeSet<OutPoint> = reserved(&self.journal.lock().await?);
         taken.extend(first.body.outpoints());
-        // The offer for a payment has only as many coins as that needs.
+        // Ask for coins as if sending everything. The offer for a single payment may have too few for the later parts.
         let all = Order { kind: Kind::Everything, ..order.clone() };
         let run = Run { order: &all, ..self.start(order).await? };
         let offer = self.offer(&run, None, &taken).await?;

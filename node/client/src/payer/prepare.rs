@@ -38,7 +38,7 @@ impl Wallet {
         if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
             return Ok(Step::Wait(Error::Busy));
         }
-        // Declared after `open`, so that it is released before the lock.
+        // `resumed` must be dropped before `open` unlocks the journal, or the next caller would see it as running.
         let resumed = match self.resume(order, &key, &mut open).await? {
             Break(step) => return Ok(step),
             Continue(resumed) => resumed,
@@ -53,8 +53,8 @@ impl Wallet {
         if is_anchor_busy(&open, resumed.as_ref()) {
             return Ok(Step::Wait(Error::Busy));
         }
-        // The coins come before the searches, at each try. If a copy pays this order too late to be
-        // found, both then choose from the same coins, and their payments conflict.
+        // Fetch the coins before searching for earlier payments. If a copy of the wallet pays this order just after the
+        // search, both have chosen from the same coins, so the two payments conflict and only one succeeds.
         let offer = Box::pin(self.offer(run, resumed.as_ref(), &reserved(&open))).await?;
         let (copied, sightings) =
             join(Box::pin(self.find_copied(run, &open, resumed.as_ref())), Box::pin(self.look_up(run))).await;
@@ -80,7 +80,7 @@ impl Wallet {
             Continue(attempt) => attempt,
         };
         let mut record = match resumed {
-            // A draft is not sent from here, so no refusal would show that its coin is spent.
+            // The draft's coin may be spent. No node will say so, as drafts are not sent here, so check the history.
             Some(record)
                 if run.is_draft
                     && attempt.is_none()
@@ -103,7 +103,7 @@ impl Wallet {
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
-        // The coins of running payments are reserved, so this one spends none of them.
+        // Only idle records can conflict with this attempt, since it avoids the coins of running payments.
         Ok(Step::Send { record, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
     }
 
@@ -153,7 +153,7 @@ impl Wallet {
         };
         let Some(paid) = paid else { return Ok(Continue(Some(record))) };
         if was_sent {
-            // Its caller has had a result, so this order is a second one.
+            // The earlier payment was already reported to its caller, so this equal order is a new one and no retry.
             record.mark_stale();
         }
         Ok(Break(Step::Proved(record, paid)))
@@ -163,7 +163,7 @@ impl Wallet {
     pub(super) async fn tidy(&self, open: &mut Open<'_>, count: usize) -> Result<(), Error> {
         let mut sent: Vec<&Record> =
             open.records.iter().filter(|record| record.is_idle() && record.facts.reported).collect();
-        // Some may never be final, and must not keep the others waiting.
+        // Only `count` records are checked. Start at a random one, so that those that never finalize starve no others.
         let start = usize::try_from(self.chain.host().random() % sent.len().max(1) as u64).unwrap_or_default();
         sent.rotate_left(start);
         let txids: Vec<Txid> =

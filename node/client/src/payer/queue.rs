@@ -62,7 +62,7 @@ impl Queue {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        // Locked first, so that the turn cannot arrive between the look at the signal and its end.
+        // Lock first. Otherwise the turn could be passed to this place after its signal was checked, and would be lost.
         let mut waiting = self.queue.waiting();
         if self.signal.take().is_some_and(|mut signal| signal.try_recv() == Ok(None)) {
             return;

@@ -87,7 +87,7 @@ impl Wallet {
             Err(error) => (error, None),
         };
         let result = Box::pin(self.after_failure(order, error, unsigned, observer)).await;
-        // A retry by another process must find the record released.
+        // Wait for pending storage operations, so that a retry by another process finds this call's record released.
         self.journal.flush().await;
         result
     }
@@ -161,7 +161,7 @@ impl Wallet {
         if run.merged.is_empty() {
             let first = self.estimate(&merging).await?;
             let count = needed.units().div_ceil(first.paid().units().max(1));
-            // One more transaction is the payment.
+            // Estimate the total fee from the first merge: `count` merges, and one transaction for the payment itself.
             let fee = Amount(first.fee.units().saturating_mul(count.saturating_add(1)));
             if fee > max {
                 return Err(BuildError::FeeTooHigh { paid: needed, fee, max }.into());
@@ -187,9 +187,9 @@ impl Wallet {
             let time_left = || turn_limit.saturating_sub(watch.elapsed());
             let Some(turn) = self.queue.turn_within(self.chain.host(), time_left()).await else { return Err(obstacle) };
             let open = self.journal.lock_within(time_left()).await?;
-            // A wait of zero would mean that no proof is wanted.
+            // Wait at least 1 ms even if the time is up, since a wait of zero means "do not wait for finality".
             let wait = run.order.wait.min(time_left().max(Duration::from_millis(1)));
-            // A search, or a question to the user, must not use up the time for finality.
+            // Time spent on an address search or a question to the user is added back to the time limit below.
             let own_work = Stopwatch::start(self.chain.host());
             let step = Box::pin(self.prepare(run, open)).await;
             for text in run.warnings.drain(..) {
@@ -268,7 +268,8 @@ impl Wallet {
         run.unsigned = (!is_repeated).then(|| attempt.txid());
         let transaction = self.signed(attempt, order.validator.as_ref()).await?;
         run.unsigned = None;
-        // Only a proof shows whether an earlier occasion's attempt has succeeded.
+        // This attempt stems from an earlier, equal order. Always wait for its outcome, which decides whether the
+        // present order is still to be paid.
         let wait = if record.is_stale(transaction.txid()) { wait.max(COINS_WAIT) } else { wait };
         observer.sending(&transaction);
         match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {
@@ -278,7 +279,7 @@ impl Wallet {
                     && paid.proven.is_some()
                     && let Ok(open) = self.journal.lock_within(wait).await
                 {
-                    // The payment is made, whether or not this succeeds.
+                    // Close other records whose coins were just spent. Ignore errors, since this order is paid.
                     let _ = self.end_defeated(open, &paid.body).await;
                 }
                 Ok(self.conclude(run, record, paid, observer).await?.ok_or(Error::Busy))
@@ -323,7 +324,7 @@ impl Wallet {
         }
         self.journal.prove(&mut record, &paid).await?;
         let is_wanted_again = run.order.again && run.order.id.is_none();
-        // Without its record, a plain order would be paid again at the next try.
+        // Keep the record of a plain order, since nothing else would stop the next retry from paying it again.
         if is_wanted_again || run.order.is_once() {
             self.journal.remove(record).await?;
         }
@@ -347,7 +348,7 @@ impl Wallet {
         }
         observer.paid(&paid);
         record.report().await.map_err(unsaved)?;
-        // Nothing is awaited from here on: a dropped future would lose a result that counts as reported.
+        // Do not await the removal, which runs anyway. A caller that cancelled here would lose a reported result.
         if paid.proven.is_some() {
             drop(self.journal.remove(record));
         }

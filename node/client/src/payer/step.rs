@@ -155,11 +155,11 @@ impl Wallet {
     pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
         order.check()?;
         self.chain.ensure_current()?;
-        // The search costs a round trip, so most payments try without it first.
+        // Searching for addresses that a copy of the wallet has used costs a round trip, so do it only if needed.
         let host = self.chain.host();
         let mut may_be_restored = self.needs_search(order).await?;
         let watch = Stopwatch::start(host);
-        // Of many calls at once, only the first has to search.
+        // Queue up and check again, so that of many concurrent calls only the first has to search.
         let _turn;
         if may_be_restored {
             let time_limit = if order.wait.is_zero() { TURN_WAIT } else { order.wait };

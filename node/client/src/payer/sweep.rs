@@ -31,7 +31,7 @@ impl Wallet {
         let Some(mut record) = open.take(|record| record.is_idle() && record.has(drafted.txid())) else {
             return Err(Error::Busy);
         };
-        // Without its first coin, the payment is under way, and no other attempt can replace it.
+        // If the draft's first coin is no longer unspent, the payment is under way, so leave the draft as it is.
         let Some(anchor) = coins.iter().find(|coin| Some(coin.outpoint) == record.anchor()).copied() else {
             return Ok(draft);
         };
@@ -75,7 +75,7 @@ impl Wallet {
                         selection.change = Some(link.amount);
                         outputs.push(link);
                     }
-                    // The largest coins cannot pay for a link, so the smaller ones are not worth another transaction.
+                    // Even the largest coins cannot pay for a link to a further transaction, so this one is the last.
                     _ => {}
                 }
             }

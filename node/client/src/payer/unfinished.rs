@@ -113,7 +113,7 @@ impl Chain {
         }
         self.refuse_slashed(&transaction.body.outputs).await?;
         observer.sending(transaction);
-        // The signer has seen the fee.
+        // Allow the transaction's own fee, however high: the signer has seen and accepted it.
         self.settle(transaction, only, transaction.body.fee(), wait).await
     }
 }
@@ -179,7 +179,8 @@ impl Wallet {
         }
         let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
         let mut spender = None;
-        // The first coin may be free although another one of the last attempt is spent.
+        // Cancel the newest attempt first. If another payment has spent one of its coins, older attempts may still be
+        // valid, so go on until all of them are ruled out.
         for attempt in attempts.iter().rev() {
             let cancellation = self.signed(&self.cancellation(attempt, fee_rate).await?, None).await?;
             let own = std::slice::from_ref(&cancellation);
@@ -201,7 +202,7 @@ impl Wallet {
             }
         }
         let mut open = self.journal.lock().await?;
-        // A retry may have begun meanwhile.
+        // The journal was unlocked meanwhile. Keep the record if a retry has added an attempt that was not cancelled.
         let is_over = |record: &Record| record.live().iter().all(|live| attempts.contains(live));
         if let Some(record) = open.take(|record| record.is_idle() && record.has(txid) && is_over(record)) {
             self.journal.remove(record).await?;

@@ -173,7 +173,7 @@ impl Wallet {
     }
 
     pub(crate) async fn search_at_least(&self, extent: usize, recheck: Recheck) -> Result<(Vec<Owner>, Survey), Error> {
-        // JavaScript has one thread, so other work gets a turn between slices of keys.
+        // JavaScript has one thread, so derive the keys in slices and yield between them.
         #[cfg(target_family = "wasm")]
         while extent > crate::funded::FEW_ADDRESSES && self.keys.derive_more(extent) {
             self.chain.host().sleep(std::time::Duration::ZERO).await;
@@ -216,7 +216,7 @@ impl Wallet {
     pub async fn new_address(&self) -> Result<Address, Error> {
         let (owners, survey) = self.search().await?;
         if self.counter.read(self.chain.host()).await?.is_none() {
-            // The wallet may be a restored one.
+            // Without a saved count, the wallet may be a restored one, and a lagging node would miss used addresses.
             self.chain.ensure_recent(&survey.view)?;
         }
         if self.searched_from().await? != BIRTH {

@@ -69,6 +69,7 @@ impl Client {
         if answers.iter().any(|answer| answer.refusal().is_some()) {
             return self.survey_singly(addresses).await;
         }
+        // The survey is only as good as its worst answer: it gets the lowest tip, and the highest `known_from`.
         let mut survey = Survey { height: Some(u64::MAX), known_from: Some(1), ..Survey::empty(view) };
         for (answer, part) in answers.into_iter().zip(parts()) {
             survey.height = survey.height.min(answer.field("height"));
@@ -77,6 +78,7 @@ impl Client {
             if sum.spendable.len() != part.len() || sum.used > part.len() {
                 return Err(RpcFailure::Answer { method, what: "an address" });
             }
+            // `sum.used` counts up to the last used address of this part. Add the addresses of the earlier parts.
             if sum.used > 0 {
                 survey.used = survey.spendable.len() + sum.used;
             }
@@ -103,7 +105,8 @@ impl Client {
                 survey.used = survey.spendable.len();
             }
         }
-        // A history for each address would take too long, so this finds only emptied ones that follow closely.
+        // An address that was used and then emptied shows only in its history. Asking for all histories would take too
+        // long, so look only within the gap limit after the last used address, until no further one is found.
         while addresses.len() > 1 && survey.used < addresses.len() {
             let start = survey.used;
             let calls = addresses.iter().skip(start).take(GAP).map(|address| (HISTORY, json!([address, 1]))).collect();

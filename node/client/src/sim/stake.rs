@@ -139,7 +139,7 @@ async fn export(world: &World, period: Option<[u64; 2]>) {
         Ok(statement) => {
             let lacks = statement.lacks();
             state.check(lacks.is_empty() || !has_archive, || format!("an archive was there, but {lacks:?}"));
-            // An old node causes a warning about its balances.
+            // An old node lists no slashings. The export then warns that its balances may be wrong, so skip them.
             if let Some(tip) = statement.listing.tip.filter(|_| !statement.lacks_slashings) {
                 let [first, end] = period.unwrap_or([1, tip.height + 1]);
                 check_rows(&mut state, &statement, first.max(statement.missing_below.unwrap_or_default())..end);
@@ -154,7 +154,7 @@ fn worth(ledger: &Ledger, height: u64) -> u64 {
     coins.map(|coin| ledger.worth(ledger.output(&coin.outpoint), height)).sum()
 }
 
-/// Walks back through the blocks of an export, as far as it has figures.
+/// Compares an exported statement with the ledger, newest block first, up to the first row without amount or balance.
 fn check_rows(state: &mut State, statement: &Statement, heights: std::ops::Range<u64>) {
     // The export has warned of the figures up to this block.
     let doubtful = statement.doubtful_fee.map(|txid| state.ledger.find(txid).unwrap().height);

@@ -246,7 +246,8 @@ impl BlockFiles {
     /// Stores salvaged blocks, in ascending order, in the layout that the directory has.
     pub fn restore(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         match blocks.last() {
-            // The turns are unknown. The highest guess takes no old vote history for a current one (D-16).
+            // It is unknown which blocks were written together, so record the last one as a batch of its own. A lower
+            // guess could let an outdated vote history pass for the current one (D-16).
             Some(last) if !self.is_migrated() => {
                 self.write_table(|database| table::write(database, blocks, last.block.header.height))
             }
@@ -305,7 +306,7 @@ impl BlockFiles {
     /// The table's file keeps its size when blocks go, so its runs are estimated from one block each.
     pub fn sizes(&self) -> Result<Vec<(Height, u64)>, StoreError> {
         let mut sizes = self.segments().map_or(Ok(Vec::new()), Segments::sizes)?;
-        // A damaged table waits for its repair, and must not keep the segments from being pruned.
+        // Ignore read errors: a damaged table waits for its repair, and must not keep segments from being pruned.
         let run_blocks = self.table_blocks().unwrap_or(0).div_ceil(TABLE_SAMPLES).max(1);
         let mut from = Height(0);
         while let Ok(Some(first)) = self.read_table(|database| table::first_from(database, from)) {
@@ -322,7 +323,8 @@ impl BlockFiles {
     pub fn remove_from_table(&self, end: Height, count: usize) -> Result<bool, StoreError> {
         let first = self.read_table(|database| table::first_from(database, Height(0)))?;
         let Some(first) = first.filter(|first| *first < end) else { return Ok(false) };
-        // If a write met the damaged page, redb would refuse all further work, even reads of intact blocks.
+        // Do not write to a file with known damage. If the write met the damaged page, redb would refuse all further
+        // work, even reads of intact blocks.
         let damage = self.database.read().unwrap_or_else(PoisonError::into_inner).damage();
         let end = end.min(Height(first.0.saturating_add(count as u64)));
         damage.map_or_else(|| self.write_table(|database| table::remove_below(database, end)), Err)?;
@@ -340,7 +342,7 @@ const BLOCK_FRAME_BYTES: usize = 4_096;
 
 fn encoded(blocks: &[&CommittedBlock], batch: Option<Height>) -> Vec<Stored> {
     let stored = |block: &&CommittedBlock| {
-        // Transactions know their lengths, whereas `encode` would walk through all of them to find the capacity.
+        // Size the buffer from the transactions' known lengths. `encode` would walk through all of them to find it.
         let transfers_bytes: usize = block.block.transactions.iter().map(|transfer| transfer.encoded_len()).sum();
         let mut bytes = Vec::with_capacity(transfers_bytes + BLOCK_FRAME_BYTES);
         append(*block, &mut bytes);

@@ -81,7 +81,8 @@ impl InDirectory {
     pub fn locked(lock: &Arc<DirectoryLock>) -> Self {
         let folder = Self { dir: lock.dir().to_owned(), lock: Some(Arc::clone(lock)) };
         for number in BTreeSet::from_iter(folder.numbers().unwrap_or_default()).into_iter().rev().take(SEGMENTS_HELD) {
-            let _ = lock.files.watch_segment(number, &folder.dir); // a read reports an unusable file
+            // Watching is best effort. If the file cannot be opened, the first read of it reports that.
+            let _ = lock.files.watch_segment(number, &folder.dir);
         }
         folder
     }
@@ -117,7 +118,8 @@ impl SegmentFolder for InDirectory {
         sync_directory(directory_of(&path))?;
         sync_directory(directory_of(directory_of(&path)))?;
         if let Some(lock) = &self.lock {
-            let _ = lock.files.watch_segment(number, &self.dir); // a lack of descriptors must not stop the chain
+            // Watching needs another file descriptor, and a lack of those must not stop the chain.
+            let _ = lock.files.watch_segment(number, &self.dir);
         }
         backend(file)
     }

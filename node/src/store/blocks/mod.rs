@@ -119,7 +119,7 @@ impl BlockStore {
                 self.remember(&block);
                 Ok(Some(block))
             }
-            Err(_) if !self.has(height) => Ok(None), // pruned meanwhile
+            Err(_) if !self.has(height) => Ok(None), // the block was pruned during the read, so this is no damage
             Err(error) => Err(self.note_damage(height, error)),
         }
     }

@@ -179,7 +179,7 @@ impl Writer {
 
         let mut end = start + data.len().next_multiple_of(PAGE_BYTES) as u64;
         if end > self.file_bytes {
-            // Syncing an overwrite is faster than syncing growth.
+            // Grow the file in large steps of zeros, because syncing an overwrite is faster than syncing growth.
             end = end.next_multiple_of(SEGMENT_GROWTH_BYTES);
             self.file.set_len(end)?;
             self.file_bytes = end;

@@ -97,7 +97,7 @@ impl Segments {
     /// Rewrites the index of a segment, which gives up its unreadable parts, and adds `blocks`.
     fn repair(&self, number: u64, blocks: &[Stored]) -> Result<(), StoreError> {
         let mut writing = lock(&self.writing);
-        // The chain's writer reads the index again.
+        // If this segment is open for appending, close it: its index in memory would be outdated after the repair.
         writing.open.take_if(|(open, _)| *open == number);
         writing.note_change();
         let repair = || {

@@ -93,7 +93,7 @@ impl<B: StorageBackend> Checked<B> {
     fn read_checked(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.disk.read(offset, out).map_err(|error| unreadable(offset, error))?;
         if offset < PAGE_BYTES {
-            // redb checks the header itself.
+            // The first page is the file header, which redb checks itself. It has the checksums of the root pages.
             Header::of(out).iter().flat_map(Header::roots).flatten().for_each(|root| lock(&self.expected).learn(root));
             return Ok(());
         }
@@ -120,7 +120,7 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
         self.read_checked(offset, out).map_err(|error| {
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
                 self.damage.get_or_init(|| {
-                    // Only a failed read of the ledger has no other line in the log: `BlockStore` reports damaged
+                    // Log only failed reads of the ledger, which nothing else reports. `BlockStore` logs damaged
                     // blocks, and a failed write stops the node.
                     if self.file == StoreFile::Ledger && is_reading() {
                         tracing::error!("{}", self.file.corrupt(error.to_string()));

@@ -46,7 +46,7 @@ impl Deferred {
     pub fn drain(&self) -> io::Result<()> {
         let mut next = lock(&self.queue).writes.front().cloned();
         while let Some((offset, page)) = next {
-            // The page stays in the queue until the disk has it, and for good if this fails.
+            // Readers take queued pages from the queue, so remove a page only after the disk has accepted it.
             self.disk.write(offset, &page)?;
             let mut queue = lock(&self.queue);
             queue.writes.pop_front();
@@ -73,7 +73,7 @@ impl StorageBackend for Deferred {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        // A later write would extend a file that is cut here.
+        // Flush the queue first. A queued write beyond the new end would otherwise extend the file again.
         self.drain()?;
         self.disk.set_len(len)
     }
@@ -85,7 +85,7 @@ impl StorageBackend for Deferred {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut queue = lock(&self.queue);
-        // No write may overtake an earlier one.
+        // Write directly only if the queue is empty, or this write would reach the disk before earlier ones.
         if !queue.is_deferring && queue.writes.is_empty() {
             drop(queue);
             return self.disk.write(offset, data);

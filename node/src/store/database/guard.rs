@@ -72,8 +72,8 @@ impl StoreFile {
             redb::Error::Io(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => {
                 self.corrupt(error.to_string())
             }
-            // Tables are created with the file and keep their types within a version, so this is
-            // damage.
+            // All tables are created with the file, and keep their types within a layout version. So a missing table or
+            // a wrong type means that the file is damaged.
             error @ (redb::Error::TableDoesNotExist(_)
             | redb::Error::TableTypeMismatch { .. }
             | redb::Error::TypeDefinitionChanged { .. }

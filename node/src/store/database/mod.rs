@@ -102,7 +102,7 @@ impl DatabaseFile {
             let lock = FileLock(opened.try_clone()?);
             let disk = FileBackend::new(opened)?;
             let is_in_use = if cfg!(windows) {
-                // There a lock also refuses reads through other handles, such as that of a live backup.
+                // On Windows, locking the whole file would block a live backup's reads, so lock a byte beyond the data.
                 matches!(disk.try_lock_range(UNUSED_BYTE, UNUSED_BYTE), Ok(false))
             } else {
                 matches!(lock.0.try_lock(), Err(TryLockError::WouldBlock))
@@ -164,7 +164,8 @@ impl DatabaseFile {
         let _work = LongWork::begin(&format!("compacting {}", self.file));
         self.file.tried(|| {
             self.compact()?;
-            // Compaction leaves no state of the allocator, so a restart would read all pages.
+            // Compaction does not save redb's allocator state, which the next start would rebuild by reading all pages.
+            // An empty commit saves it.
             Ok::<_, redb::Error>(durable_write(self)?.commit()?)
         })
     }
@@ -193,7 +194,8 @@ impl DerefMut for DatabaseFile {
 impl Drop for DatabaseFile {
     fn drop(&mut self) {
         let database = self.database.take();
-        // Ignore errors: committed data is on disk, and the next start detects the damage.
+        // Closing a damaged database can fail or panic. Ignore that: committed data is on disk, and the next start
+        // detects the damage.
         let _ = self.file.tried(|| {
             drop(database);
             Ok::<_, redb::Error>(())

@@ -57,7 +57,7 @@ impl Pointer {
 
     /// Reads the page into `buffer`. Returns `None` if it is unreadable or has other content.
     pub fn read<'a>(self, disk: &dyn StorageBackend, buffer: &'a mut Vec<u8>) -> Option<Page<'a>> {
-        // A damaged header can name any size.
+        // A pointer from a damaged header can claim any size, so bound it before allocating the buffer.
         if self.bytes > PAGE_BYTES && self.bytes > disk.len().ok()?.saturating_sub(self.offset).min(REGION_BYTES) {
             return None;
         }

@@ -116,7 +116,8 @@ pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> 
     match if is_current { Ordering::Equal } else { version.cmp(&file.version()) } {
         Ordering::Equal if found == network => Ok(Layout::Current),
         Ordering::Equal => Err(StoreError::OtherGenesis { file, found, expected: network }),
-        // The hash of a genesis description can differ between versions as well.
+        // Another version may hash the same genesis differently, so for a file of another version, a different hash is
+        // reported as a version mismatch.
         Ordering::Less if found == network => Ok(Layout::Earlier(version)),
         Ordering::Less | Ordering::Greater => Err(file.other_version(version)),
     }

@@ -100,7 +100,7 @@ impl StorageBackend for Scratch {
         if end > changes.len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        // Unchanged ranges come straight from the file.
+        // If no page of the range was changed in memory, read it straight from the file.
         if end <= changes.of_file && changes.pages.range(offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES)).next().is_none()
         {
             drop(changes);
@@ -141,7 +141,7 @@ impl StorageBackend for Scratch {
         let mut changes = lock(&self.changes);
         let mut rest = data;
         for (number, part) in parts(offset, data.len()) {
-            // A whole page replaces even an unreadable one.
+            // Do not read a page that is overwritten whole, since the old one may be on an unreadable sector.
             let is_whole = part.len() == index(PAGE_BYTES);
             let mut page = if is_whole { vec![0; part.len()] } else { self.page(&changes, number)? };
             let (now, later) = rest.split_at(part.len());

@@ -79,7 +79,8 @@ impl Deref for SteppedWrite<'_> {
 
 impl Drop for SteppedWrite<'_> {
     fn drop(&mut self) {
-        // The next commit would make half a write durable, and closing the database is one.
+        // The write was dropped halfway, and redb holds its finished steps. The next commit, even the one that closes
+        // the database, would make them durable, so forbid all further writes.
         if self.is_partial {
             self.database.abandon();
         }
@@ -179,7 +180,7 @@ mod tests {
         let disk = SlowDisk::default();
         let stall = Arc::clone(&disk.stall);
         let database = DatabaseFile::on(StoreFile::Blocks, disk).unwrap();
-        // The rows exceed the cache, so that the reader needs the room of the steps.
+        // Use more rows than fit the cache, so that the reader has to evict the pages that the writer has dirtied.
         let rows: Vec<u64> = (0..(crate::bounds::BLOCKS_CACHE_BYTES / 500) as u64).collect();
         let fill = |rows: &[u64], byte: u8, stall_from_row: u64, arm: &mut dyn FnMut()| {
             let mut write = SteppedWrite::begin(&database).unwrap();

@@ -97,7 +97,7 @@ fn durable_copy(path: &Path) -> Option<StoredJournal> {
     let mut file = File::options().read(true).write(true).open(path).or_else(|_| File::open(path)).ok()?;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).ok()?;
-    // The node may not have synced its last entry yet.
+    // The running node may not have synced its last entry yet. Sync it here, so that all that was read is durable.
     file.sync_data().ok()?;
     let copy = InMemoryBackend::new();
     copy.set_len(bytes.len() as u64).and_then(|()| copy.write(0, &bytes)).ok()?;
@@ -208,7 +208,7 @@ pub(in crate::store) fn create_file(path: &Path, key: PublicKey, doubt: Option<C
     let directory = directory_of(path);
     std::fs::create_dir_all(directory).map_err(|source| failed("create the directory", directory, source))?;
     let making = |source| failed("create the vote history", path, source);
-    let temporary = tempfile::NamedTempFile::new_in(directory).map_err(making)?; // mode 0600
+    let temporary = tempfile::NamedTempFile::new_in(directory).map_err(making)?; // temporary files have mode 0600
     let file = temporary.reopen().map_err(making)?;
     begin(&mut StoredJournal::read_file(StoreFile::History, file)?, key, doubt)?;
     temporary.as_file().sync_all().map_err(making)?;

@@ -56,7 +56,7 @@ impl LastSigned {
         let is_void = history.provenance() == Some(Provenance::Vouched);
         let owner = owner(configured.key, network);
         let outside = outside(dir, &owner);
-        // Without links, which may lead elsewhere after a move.
+        // Record the paths with symbolic links resolved, since a link may lead elsewhere once the files are moved.
         let role = Role { dir: resolved(dir), history: Some(resolved(&link_target(&configured.path))) };
         let content = with_role(Fields::default().as_flattened(), &role);
         let open = || {
@@ -74,7 +74,7 @@ impl LastSigned {
     /// Notes a durable entry with a signature of this validator.
     pub(super) fn write(&mut self, tip: Height, number: u64) {
         self.content.splice(..size_of::<Fields>(), fields(&self.owner, tip, number).into_iter().flatten());
-        // An older note is still true, and the next block reports a failing disk.
+        // Ignore a failure: the older note is still true, and writing the next block reports a failing disk.
         let _ = self.file.write(0, &self.content);
     }
 
@@ -83,7 +83,7 @@ impl LastSigned {
         let write = |note: &Path, directory: &Path| {
             let mut file = tempfile::NamedTempFile::new_in(directory)?;
             file.write_all(fields(&self.owner, tip, number).as_flattened())?;
-            // A rename follows no link that another user has put there.
+            // The directory is shared with other users. Unlike opening the path, a rename follows no link of theirs.
             file.persist(note)?.sync_all()?;
             sync_directory(directory)
         };
@@ -130,7 +130,7 @@ fn fields(owner: &[u8; 32], tip: Height, number: u64) -> Fields {
 /// Returns the paths with which the data in `dir` was last used to sign.
 pub(in crate::store) fn noted_role(dir: &Path) -> Option<Role> {
     let content = std::fs::read(dir.join(LAST_SIGNED_FILE)).ok()?;
-    // The note is overwritten in place, so the end of longer paths may follow.
+    // The note is overwritten without truncation, so parse only the first JSON value: old bytes may follow it.
     serde_json::Deserializer::from_slice(content.get(size_of::<Fields>()..)?).into_iter().next()?.ok()
 }
 
@@ -149,7 +149,8 @@ pub(in crate::store) fn keep_origin(dir: &Path) -> io::Result<()> {
 pub(crate) fn forget_origin(dir: &Path) {
     for (name, role) in [(LAST_SIGNED_FILE, noted_role(dir)), (Role::FILE, Role::at_last_start(dir))] {
         if role.is_some_and(|role| role.dir != resolved(dir)) {
-            let _ = std::fs::remove_file(dir.join(name)); // the start reports a directory that it cannot write to
+            // Ignore a failure: if the directory is not writable, the node's start reports that.
+            let _ = std::fs::remove_file(dir.join(name));
         }
     }
 }
@@ -163,7 +164,8 @@ pub(in crate::store) fn noted_entries(
     network: GenesisHash,
 ) -> Vec<(Height, u64)> {
     let owner = owner(key, network);
-    // Anybody can create a file in the temporary directory, and could disable signing with it.
+    // Anybody can create a file in the temporary directory, and a forged note would disable signing. So accept only
+    // notes that belong to this process's user or to the owner of the vote history.
     let validator = history.metadata().ok().as_ref().and_then(ownership).map(|it| it.owner.uid);
     let is_ours =
         |file| ownership(&file).is_none_or(|it| [Some(it.process.uid), validator].contains(&Some(it.owner.uid)));

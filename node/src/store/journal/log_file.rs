@@ -204,7 +204,8 @@ impl LogFile {
     pub(in crate::store) fn append(&mut self, entry: Entry) -> Result<(), StoreError> {
         let Some(head) = self.head else { return self.replace(entry) };
         self.attempt(|file| {
-            // Older programs must refuse the file before it holds anything that they would take for damage.
+            // Raise the file's version before appending an entry of a newer format. An older program then refuses the
+            // file, instead of taking the entry for damage.
             if entry.version > head.version {
                 let raised = Head { version: entry.version, ..head };
                 file.write_head(&raised)?;
@@ -225,7 +226,7 @@ impl LogFile {
     pub(in crate::store) fn replace(&mut self, entry: Entry) -> Result<(), StoreError> {
         self.attempt(|file| {
             let needed = pages(entry.bytes.len() as u64);
-            // The old entries must stay intact until the new head is durable.
+            // The old entries must stay intact until the new head is durable, so write before or after them.
             let is_room_below = file.head.is_none_or(|head| ENTRIES_START + needed <= head.start);
             let start = if is_room_below { ENTRIES_START } else { file.end };
             let generation = file.head.map_or(0, |head| head.generation.wrapping_add(1));
@@ -287,7 +288,8 @@ impl LogFile {
         self.end = pages(at + bytes.len() as u64);
         if self.name == StoreFile::History {
             if bytes.len() < PAGE_BYTES as usize {
-                bytes.shrink_to_fit(); // the entry of a single vote is mostly padding
+                // These bytes stay in memory, so free the padding that fills most of a small entry's page.
+                bytes.shrink_to_fit();
             }
             self.written.push((at, bytes));
         }
@@ -355,8 +357,8 @@ impl LogFile {
         if self.read_at(0, OLD_MAGIC.len() as u64)?.is_some_and(|bytes| bytes == OLD_MAGIC) {
             return Err(self.other_version(OLD_VERSION));
         }
-        // The file counts as new until its first head is complete. Until then, that head's number
-        // (0) and the second copy are all zeros.
+        // Without a valid head, the file is either damaged or a crash interrupted its creation. In the second case, the
+        // first head's number (0) and the whole second copy of the head are still zeros.
         let heads = self.read_at(0, self.len.min(ENTRIES_START))?.unwrap_or_default();
         let is_unfinished = heads.iter().take(8).chain(heads.iter().skip(PAGE_BYTES as usize)).all(|byte| *byte == 0);
         if is_unfinished {

@@ -210,9 +210,9 @@ impl StoredJournal {
     fn supersedes(&self, other: &Self) -> bool {
         let [Some(own), Some(theirs)] = [self, other].map(|it| it.head.as_ref()?.history()) else { return false };
         let is_foreign = own.key != theirs.key || own.genesis.zip(theirs.genesis).is_some_and(|(a, b)| a != b);
-        // A history that was begun anew has no votes to compare, and stands for the loss of the real one.
+        // If `other` was created empty after the real history was lost, any old copy would seem further. Keep `other`.
         let is_comparable = theirs.voted.is_some() || other.is_complete();
-        // The entry with which a rescue retires the old file is no progress.
+        // A rescue retires the old file by appending one entry, which must not make that file seem further.
         let number = self.last_number().saturating_sub(u64::from(own.is_retired));
         is_foreign || (is_comparable && (own.voted, number) > (theirs.voted, other.last_number()))
     }
@@ -417,22 +417,23 @@ impl JournalFile {
     ) -> Result<(), StoreError> {
         let started = Instant::now();
         if let Some((_, suspension)) = self.ahead.take() {
-            // The caller knows nothing of the records, and has disabled signing instead.
+            // The history is ahead of the blocks, and the caller did not take its records with `take_ahead`. So the
+            // engine does not know these votes, and has disabled signing. Reset the log to match (D-16).
             self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
             let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
             self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;
         }
         let tip = self.tip_after(records)?;
         if tip > self.blocks.tip() {
-            // Write blocks first, so that the log never names a missing one (D-3).
+            // Write the blocks first, so that after a crash the log never names a block that is missing (D-3).
             self.blocks.files().write(&blocks_of(records).map(Arc::as_ref).collect::<Vec<_>>())?;
         }
-        // The log has already passed the blocks that were lost and have come back (D-16).
+        // When lost blocks are fetched again, the log already has entries for them, and must get no second ones (D-16).
         let is_new = |item: &NewItem<'_>| !matches!(item, NewItem::Block(height) if *height <= self.head.tip);
         let items: Vec<NewItem<'_>> = records.iter().map(NewItem::of).filter(is_new).collect();
         if !items.is_empty() || records.is_empty() {
             let head = self.head.after(records, tip.max(self.head.tip));
-            // Succeed only after the sync (D-1).
+            // This syncs the entry. The caller sends its votes once we return, so they must be durable by then (D-1).
             write(&mut self.file, entry(&head, items))?;
             self.head = head;
             self.secure()?;

@@ -24,7 +24,8 @@ const MARK: &str = ".rescued-";
 
 /// Returns the number and the name of the last rescue of the history at `path`.
 fn last_rescue(path: &Path) -> Option<(u64, PathBuf)> {
-    // A rescue between an operator's `rm` and `ln -s` lies beside the link, and not beside its target.
+    // An operator may replace the file with a link (`rm`, then `ln -s`). A history that was rescued between those two
+    // commands lies beside the link and not beside its target, so look in both places.
     let target = link_target(path);
     let beside_link = last_rescue_beside(path).filter(|(_, name)| name.file_name() != target.file_name());
     last_rescue_beside(&target).max(beside_link)
@@ -36,7 +37,7 @@ fn last_rescue_beside(path: &Path) -> Option<(u64, PathBuf)> {
     let files = directory_of(&stem).read_dir().ok()?.flatten();
     let rescues =
         files.filter_map(|file| Some((file.file_name().to_str()?.strip_prefix(start)?.parse().ok()?, file.path())));
-    // A link dangles once its history was moved back.
+    // A rescued name can be a link to a renamed history. Skip it if it dangles because the file was moved back.
     rescues.filter(|(_, name)| !is_missing(name)).max()
 }
 
@@ -46,7 +47,7 @@ pub(crate) fn current_history(path: &Path) -> PathBuf {
     let is_outdated = match (peek(path), peek(&rescued)) {
         (Ok(Some(configured)), Ok(Some(rescued))) => configured.supersedes(&rescued),
         (Err(StoreError::HistoryInUse { .. } | StoreError::OtherVersion { .. }), _) => true,
-        // An unreadable rescue is an error, and no reason to fall back on an old copy.
+        // Choose the rescued file even if it is unreadable: an error is safer than signing with an old copy.
         _ => false,
     };
     if is_outdated { path.to_owned() } else { rescued }
@@ -81,7 +82,8 @@ impl OpenHistory {
         let mishap = match self.open.place() {
             _ if self.unsaved.is_some() => self.unsaved.take().unwrap_or_default(),
             _ if log.is_overwritten() => {
-                let _ = self.open.file.set_len(0); // an empty history signs nothing (D-16)
+                // The file may now hold an old backup. Empty it, since an empty history disables signing (D-16).
+                let _ = self.open.file.set_len(0);
                 "overwritten"
             }
             Place::AtPath if self.rescued.is_none() || self.open.has_name(&self.open.path) => {
@@ -89,7 +91,7 @@ impl OpenHistory {
                 return Ok(None);
             }
             Place::Elsewhere(name) if !is_rescued => {
-                // With a second name for the same file, the operator can still undo the move.
+                // The file was renamed. A link lets the next start find it, and the operator can still move it back.
                 let link = self.new_name();
                 if std::fs::hard_link(&name, &link).or_else(|_| create_link(&name, &link)).is_err() {
                     return Ok(Some(self.open.moved_to(&name)));
@@ -132,17 +134,17 @@ impl OpenHistory {
     fn rescue(&mut self, log: &mut LogFile) -> io::Result<()> {
         let name = self.new_name();
         let file = match create_durably(directory_of(&name)).and_then(|()| create_private_file(&name)) {
-            // A history may be mounted alone, in a read-only directory.
+            // The file may be mounted alone in a read-only directory. Then rewrite it in place.
             Err(_) if self.open.has_name(&self.open.path) => return log.move_to(&self.open.file),
             created => created.inspect_err(|_| _ = std::fs::remove_file(&self.open.path))?,
         };
         file.try_lock()?;
         sync_directory(directory_of(&name))?;
         self.set_rescued(Some(name.clone()));
-        // On a full disk, the old file makes room.
+        // If the write fails, the disk may be full, so empty the old file to make room and try again.
         log.move_to(&file).or_else(|_| self.open.file.set_len(0).and_then(|()| log.move_to(&file)))?;
         let new = OpenFile::new(file, &self.open.path, &name);
-        // The old file may have a name that this node cannot find, such as a hard link (D-19).
+        // The old file may survive under an unknown name, such as a hard link. Retire it, so it cannot sign (D-19).
         let _ = retire(std::mem::replace(&mut self.open, new).file);
         Ok(())
     }

@@ -96,7 +96,7 @@ impl OldHistory {
             std::fs::remove_file(&part).map_err(failed)?;
         }
         create_file(&part, at.key, None)?;
-        // Bind it before it gets its name, so that it can never sign on the old network.
+        // Bind the new history to the new network before the rename, or a crash could let it sign on the old one.
         open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
         drop(journal); // Windows cannot replace an open file
         let old = link_target(&at.current().path);

@@ -165,7 +165,7 @@ impl CheckpointThread {
         if is_done() {
             return Ok(true);
         }
-        // The checkpoint fails at its next write, which leaves the file as a kill would.
+        // The time for stopping is up. Make the running checkpoint fail at its next write, which is as safe as a crash.
         published.database.abandon();
         published.failure().map_or(Ok(false), Err)
     }

@@ -160,7 +160,7 @@ impl Base {
 
     /// Estimates the size of the index rows that pruning removes with their blocks, in bytes.
     pub fn block_rows_bytes(&self) -> u64 {
-        // Each row has its key and its value. A summary varies, and has about 80 bytes for an ordinary payment.
+        // The factors are each table's key and value sizes. A summary varies, but has about 80 bytes for a payment.
         let content_bytes = self.transactions.rows * (32 + 12)
             + self.owner_transactions.rows * (32 + 32)
             + self.memos.rows * 32
@@ -189,7 +189,7 @@ impl Base {
 
     /// Returns the undo data of the checkpoint's block, if it has any.
     pub fn undo(&self) -> Result<Option<Undo>, redb::Error> {
-        // An earlier release or a snapshot moves the checkpoint, and leaves the row as it is.
+        // Earlier releases and snapshots advance the checkpoint without updating this row, so check that it is current.
         Ok(self.value::<Undo>(META_UNDO)?.filter(|undo| undo.state.height.next() == self.height()))
     }
 
@@ -204,7 +204,7 @@ impl Base {
         let mut heights = Heights::default();
         for run in StoreFile::Ledger.read(|| self.earlier())? {
             let first = first_of(&run.path);
-            // The block of a snapshot is not indexed, so the second block decides.
+            // Test the index with the run's second block, since its first may be a snapshot's, which is never indexed.
             let is_pruned = matches!(files.read(first), Ok(None))
                 && !StoreFile::Ledger.read(|| self.is_indexed(first.next().min(run.last)))?;
             if !is_pruned {

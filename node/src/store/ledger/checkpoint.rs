@@ -126,7 +126,7 @@ pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
         changes.extend(spent.chain(made).map(|(outpoint, net)| (prefix(&outpoint.txid.0), outpoint, net)));
     }
     changes.sort_unstable_by(|(a, one, _), (b, other, _)| a.cmp(b).then_with(|| one.cmp(other)));
-    // An outpoint that appears twice was created and then spent, and never reaches the disk.
+    // An outpoint that appears twice was created and spent within these blocks, so it need not be written at all.
     let runs = changes.chunk_by(|(a, one, _), (b, other, _)| a == b && one == other);
     let mut net_changes = Vec::with_capacity(changes.len());
     for run in runs {
@@ -178,8 +178,8 @@ fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<
             spent.push(key);
         }
     }
-    // Each query for an owner steps over its tombstones. An exchange would gather hundreds of thousands, so an owner
-    // that spends much loses its rows at once. They lie together, which makes that cheap.
+    // A spent output normally leaves a tombstone, which each query for its owner must skip. An exchange would gather
+    // hundreds of thousands, so erase the rows of an owner that spends many. They are adjacent, which makes that cheap.
     let tombstones_max = 1 + changes.len() / ROWS_PER_TOMBSTONE;
     let mut erased = Vec::new();
     spent.sort_unstable_by(index::order);

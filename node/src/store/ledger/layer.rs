@@ -169,7 +169,7 @@ impl Layer {
             for flow in &summary.flows {
                 owners.entry(flow.owner).or_default().transactions.push((position, txid));
             }
-            // Most coinbases pay nobody, and so are in no history.
+            // Summaries are read only for an address's history. Most coinbases pay nobody, and so need none.
             if !summary.flows.is_empty() {
                 row.clear();
                 append(&summary, &mut row);

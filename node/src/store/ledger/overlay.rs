@@ -149,7 +149,7 @@ impl Overlay {
         after: Option<Rank>,
         limit: usize,
     ) -> Result<Vec<(OutPoint, Utxo)>, redb::Error> {
-        // A layer that makes or spends an output of the owner has an entry for the owner.
+        // Only layers with an entry for this owner create or spend its outputs, so the other layers can be skipped.
         let layers: Vec<_> =
             self.layers.iter().filter_map(|layer| Some((layer.changes(), layer.owner(owner)?))).collect();
         let is_changed_from = |at: usize, outpoint: &OutPoint| {
@@ -223,7 +223,8 @@ impl Overlay {
                 break;
             }
             let (height, position) = place?;
-            // The history omits a key that only consented to a bond (L-7), and the block of a snapshot.
+            // Skip rows of the memo index that the owner's history lacks: those of a key that only consented to a bond
+            // (L-7), and those of a snapshot's block.
             found.extend(self.transaction_of(owner, height, position)?.map(|txid| (height, position, txid)));
         }
         Ok(found)

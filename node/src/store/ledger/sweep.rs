@@ -59,7 +59,7 @@ fn sweep_if(
     if waiting == 0 || !is_due(waiting, kept) {
         return Ok(());
     }
-    // Freed pages are used again, so compaction pays only if most of the rows go.
+    // redb reuses freed pages, so ask the next start to compact the file only if most of the rows are removed.
     if waiting > kept {
         write_meta(published, META_SPARSE, &[])?;
     }
@@ -72,7 +72,7 @@ fn sweep_if(
         write_meta(published, META_BEGIN, &begin.0.to_le_bytes())?;
         sweep.history()?;
     }
-    // Last, since these rows tell that a sweep is due.
+    // Sweep the block hashes last. Their count shows that a sweep is due, so an interrupted one is repeated.
     sweep.index(|base| &base.block_hashes, None, |_, height| height < first.0)
 }
 

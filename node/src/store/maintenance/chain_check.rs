@@ -80,7 +80,8 @@ impl ChainCheck {
         if !verify_batch(&checks, &mut rand::rng()) {
             return Err("a signature in it is invalid".to_owned());
         }
-        // Only a closing block changes the validators.
+        // A block is signed by the validators that its parent names. Its own header names the same set, unless it
+        // closes an epoch. A closing block whose parent is not at hand cannot be checked.
         let signers = match &self.before {
             Some(before) if block.block.closing.closes() => before.next_validators,
             None if block.block.closing.closes() => return Ok(()),

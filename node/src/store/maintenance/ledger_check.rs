@@ -26,7 +26,7 @@ pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -
             return Err(file.corrupt("it does not begin with genesis"));
         }
     } else if let Ok(Some(block)) = blocks.block(state.height) {
-        // A damaged block is no fault of the ledger, whose pages have their own checksums.
+        // If the block is unreadable, this comparison is skipped: that is no fault of the ledger.
         let header = &block.block.header;
         let is_named = state.carried().hash() == header.state
             && state.validators.hash() == header.next_validators

@@ -59,7 +59,7 @@ impl Maintenance {
     /// Raises the ledger's version, and returns whether it had to. Its tables become the lowest levels as they are.
     fn migrate_ledger(&self, genesis: &Genesis) -> Result<bool, StoreError> {
         let file = StoreFile::Ledger;
-        // A start builds a missing, empty or outdated ledger in the latest layout.
+        // A missing, empty or outdated ledger needs no migration, since the next start builds it in the latest layout.
         if !self.path(file).metadata().is_ok_and(|metadata| metadata.len() > 0) {
             return Ok(false);
         }

@@ -117,7 +117,7 @@ impl Maintenance {
             }
             Remedy::DeleteJournal => set_aside(StoreFile::Journal),
             Remedy::RebuildLedger => {
-                // A repair must not end the way back to an earlier release, even if the version is unreadable.
+                // Keep the layout version, or use the older one if it is unreadable, so that downgrades still work.
                 let has_levels = matches!(self.ledger_version(), Ok(Some(LEDGER_VERSION)));
                 set_aside(StoreFile::Ledger)?;
                 self.rebuild_ledger(genesis, if has_levels { LEDGER_VERSION } else { LEDGER_VERSION_FLAT })
@@ -129,10 +129,10 @@ impl Maintenance {
     fn delete_blocks(&self) -> Result<(), StoreError> {
         let dir = self.lock.dir();
         forget_rescued(dir)?;
-        // Delete the ledger first: leftover blocks without a ledger are harmless.
+        // Delete the ledger first, in case of a crash: a start accepts blocks without a ledger, but not the reverse.
         delete(&self.path(StoreFile::Ledger))?;
         segment_files(dir)?.iter().try_for_each(|file| delete(file))?;
-        // The folder stays if it is a mount point or a link, or has other files.
+        // Ignore a failure: the folder may be a mount point or a link, or hold files that are not ours.
         let _ = std::fs::remove_dir(dir.join(FOLDER));
         remove(&dir.join(DAMAGE_FILE))?;
         delete(&self.path(StoreFile::Blocks))
@@ -148,7 +148,7 @@ impl Maintenance {
         let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
         StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state, version))?;
-        // Stop at the journal's tip, or the journal would look like an old copy (D-16).
+        // Rebuild only up to the journal's tip. Beside a later ledger, the journal would look like an old copy (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
         let written = usable_blocks(&files, files.written(Height(0))?, Height(0), head.as_ref())?;
         let tip = head.map_or(written.last, |head| last_durable(head.tip, written, Height(0)));

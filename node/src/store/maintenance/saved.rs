@@ -34,7 +34,7 @@ pub(in crate::store) fn save(path: &Path) -> Result<(), StoreError> {
     }
     let name = |number: u32| with_suffix(&path, &format!("{MARK}{number}"));
     let saved = (1..u32::MAX).map(name).find(|name| !name.exists()).unwrap_or_default();
-    // Some file systems have no hard links.
+    // Fall back to a copy, since some file systems have no hard links.
     let copy = |_| std::fs::copy(&path, &saved).and_then(|_| File::options().write(true).open(&saved)?.sync_all());
     let made = std::fs::hard_link(&path, &saved).or_else(copy).inspect_err(|_| _ = remove(&saved));
     made.and_then(|()| sync_directory(directory_of(&path))).map_err(failed("keep a copy of", &path))

@@ -47,9 +47,9 @@ impl Maintenance {
         let dir = self.lock.dir();
         self.lock.check_writable()?;
         adoption::remove_parts(dir)?;
-        // Even opening a database needs space.
+        // Even opening a database needs space, so on a full disk first delete the snapshots and the reserve file.
         if free_bytes(&self.path(StoreFile::Ledger)).is_some_and(|free| free < DISK_FREE_BYTES_MIN) {
-            BlockFiles::look_at(dir, genesis.hash())?; // refuses another network
+            BlockFiles::look_at(dir, genesis.hash())?; // fails for another network, before anything is deleted
             retained::files_in(dir).chain([reserve_of(dir)]).try_for_each(|file| remove(&file))?;
         }
         let files = self.open_blocks(genesis)?;
@@ -66,7 +66,7 @@ impl Maintenance {
         let work = LongWork::begin("removing old blocks");
         KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune_within(retention, Some(dir))?;
         drop(work);
-        // An interrupted run may have removed the blocks, without returning their space.
+        // Compact even if nothing was pruned: an interrupted run may have removed blocks without freeing their space.
         blocks.files().shrink_table()?;
         shrink_ledger(&mut self.open(StoreFile::Ledger)?)?;
         Ok(before.without(&blocks.kept()))

@@ -100,11 +100,12 @@ impl Maintenance {
         if is_current && file == StoreFile::Ledger {
             let base = Base::of(&database)?;
             statistics.checkpoint = Some(base.height());
-            // Tombstones, and the rows that they hide, would look like an index that does not fit the outputs.
+            // Count only live rows. With tombstones and the rows that they hide, the index would seem to be wrong.
             if let Some(index) = tables.iter_mut().find(|table| table.name == OWNER_UTXOS.name()) {
                 index.rows = file.read(|| base.owner_utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1)))?;
             }
-            // Lower blocks are pruned ones in a segment that is still needed, or lie before a gap.
+            // Report the first block that the ledger keeps. The files may hold lower ones, which are pruned but share a
+            // segment with kept blocks, or which lie before a gap.
             let kept = file.read(|| base.first_block())?;
             statistics.blocks = statistics.blocks.map(|(first, last)| (first.max(kept), last));
         } else if is_current {

@@ -170,7 +170,7 @@ impl Check<'_> {
         let files = BlockFiles::in_directory(blocks, self.maintenance.lock.dir(), self.genesis.hash())?;
         let mut sets = KnownSets::default();
         let Some((base, database)) = ledger else {
-            // Without a ledger, all blocks between the first and the last stored one are expected.
+            // Only the ledger says which blocks are kept. Without it, expect all from the first stored one to the last.
             let first = files.first_from(Height(1))?.unwrap_or(Height(1));
             let tip = files.last_named()?.unwrap_or_default();
             if is_ledger_absent && first > Height(1) {
@@ -227,7 +227,7 @@ impl Check<'_> {
                 }
                 Err(error) => return Err(error),
             };
-            // The transactions of a snapshot's block are not indexed (D-20).
+            // A block without a stored parent may be that of a snapshot, whose transactions are not indexed (D-20).
             let is_indexed = height == Height(1) || blocks.has(Height(height.0 - 1));
             if let Some(indexes) = ledger.as_ref().filter(|_| is_indexed)
                 && height <= indexes.tip()

@@ -97,7 +97,7 @@ pub(super) fn catch_up(journal: &mut StoredJournal, chain: StoredChain<'_>) -> R
     match judge(journal, None, Some(chain)) {
         Ok(None) => return journal.continue_at(chain.blocks.tip()),
         Ok(Some(_)) => tracing::warn!("the vote history is stale: the data directory has later blocks of this key"),
-        // Only a running node repairs a damaged block (D-27), so the start must go on without the proof.
+        // Only a running node can fetch a damaged block again (D-27). So start anyway, but with signing disabled.
         Err(error) if error.is_of_blocks() => {
             tracing::warn!(%error, "cannot check the vote history against the later blocks");
         }

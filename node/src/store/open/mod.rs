@@ -48,7 +48,7 @@ const SUSPECT_FILE: &str = "ledger.suspect";
 /// Makes the next start in `dir` check the whole ledger, so that a node which stopped at damage is
 /// not reported ready again.
 pub(crate) fn suspect_ledger(dir: &Path) {
-    // Without the file, the next start runs until it meets the damage again.
+    // Ignore a failure: without this marker, the next start merely runs until it meets the damage again.
     let _ = std::fs::write(dir.join(SUSPECT_FILE), "");
 }
 
@@ -111,7 +111,7 @@ impl Store {
         let (journal, history) = match history.zip(owner.as_ref()) {
             Some((configured, at)) => {
                 if !at.path.exists() {
-                    // A missing history disables signing (D-16).
+                    // The key may have signed with a history that is lost, so create one that disables signing (D-16).
                     history_files::create_file(&at.path, at.key, Some(Cause::Missing))?;
                 }
                 let file = history_files::lock_file(&at.path)?;
@@ -278,7 +278,7 @@ impl Files {
         let base = Base::of(&database)?;
         dir.map_or(Ok(()), |dir| check_mounted(dir, &files, base.height()))?;
         let written = files.written(base.height())?;
-        // Looking for later blocks lists the folder, which a usual start need not do.
+        // Warn if intact blocks lie beyond a damaged one. Finding them lists the folder, so a usual start skips that.
         if (is_new_ledger || files.read(written.last.next()).is_err())
             && let Some(last) = files.last_beyond(written)?
         {
@@ -296,7 +296,8 @@ impl Files {
             last_signed = Some(LastSigned::open(dir, configured, network, &journal)?);
         }
         let (fit, tip) = fit::fit(&mut journal, extent)?;
-        // Segments do not overwrite the note of a stop. It must not vouch for the blocks that replace lost ones.
+        // The tip noted at the last stop (D-10) is above the intact blocks, so blocks were lost. Lower it, since writes
+        // to segments do not, and their replacements would count as recorded in the journal before they are.
         if files.is_migrated() && files.recorded_tip()? > written.last {
             files.record_tip(tip)?;
         }
@@ -310,7 +311,8 @@ impl Files {
         let published = Arc::new(Published::new(database, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, lock.clone());
-        // The records of a history that has moved are replayed after the last block (D-5).
+        // A vote history that comes from another node can be behind the blocks. Its records must be replayed after the
+        // last block (D-5), so apply all blocks to the ledger first.
         let has_moved = fit == Fit::Behind && extent.may_outrun(&journal);
         if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || has_moved) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
@@ -359,7 +361,7 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
         Layout::Earlier(version) if has_beginning => {
             tracing::info!(version, "the ledger has the layout of an earlier version; rebuilding it");
         }
-        // The ledger cannot be rebuilt from the stored blocks.
+        // The ledger is outdated, and cannot be rebuilt because the first blocks are not stored.
         Layout::Earlier(version) => return Err(StoreFile::Ledger.other_version(version)),
         _ if has_beginning => {}
         _ => tracing::warn!("the ledger and the first blocks are missing; fetching the chain again"),
@@ -409,7 +411,8 @@ pub(super) fn shrink_ledger(ledger: &mut DatabaseFile) -> Result<(), StoreError>
 
 /// Lists the blocks that an earlier run or a repair found damaged (D-27).
 fn list_damage(blocks: &BlockStore, dir: Option<&Path>) {
-    // The checkpoint's block was damaged or missing, so those below it may be missing too.
+    // So far only the checkpoint's block was read. If that failed, the end of the stored chain may be lost, so list
+    // every block from the last stored one up to the checkpoint.
     if let Some(checkpoint) = blocks.damaged().iter().next() {
         let last = blocks.files().last().ok().flatten().unwrap_or_default();
         blocks.list_damaged(&std::iter::once(last.next()..=checkpoint).collect());
@@ -421,7 +424,8 @@ fn past_of(head: Option<&HistoryHead>) -> Past {
     let past = |head: &HistoryHead| Past {
         doubt: head.doubt,
         voted: head.voted.map(|voted| voted.epoch),
-        asks_quorum: true, // recover our signatures after every start (D-18)
+        // Any history could be a restored backup, so always ask a quorum for our own signatures first (D-18).
+        asks_quorum: true,
     };
     head.map(past).unwrap_or_default()
 }

@@ -51,7 +51,7 @@ pub fn import_snapshot(dir: &Path, genesis: &Genesis, file: &Path, trust: Trust<
     let _lock = DirectoryLock::acquire(dir)?;
     crate::store::rescued::check_adopted(dir)?;
     let has = |file: StoreFile| dir.join(file.name()).exists();
-    // Complete an interrupted import.
+    // An earlier import may have been interrupted. Complete it, and succeed if it was of this very snapshot.
     if !has(StoreFile::Ledger) {
         finish(dir, genesis)?;
         if let Some(ledger) = DatabaseFile::look_at(StoreFile::Ledger, dir)? {
@@ -164,7 +164,8 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         return remove(&next);
     }
     match own_ledger(dir, genesis)? {
-        // An earlier release, too, moves the blocks first. It may also have deleted them after joining.
+        // The node has a chain of its own, so merge the snapshot into it. But if `next/` lacks its blocks and our
+        // ledger is older, an interrupted adoption has already moved them, and the other arm completes that.
         Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
             join_databases(dir, own, &next, genesis).or_else(give_up)?;
             remove(&new_ledger)?;
@@ -172,7 +173,7 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         }
         own => {
             drop(own);
-            // A migration on request stays in effect (D-26).
+            // If the blocks that are replaced were migrated to segments, migrate the new file too (D-26).
             if new_blocks.exists()
                 && BlockFiles::look_at(dir, genesis.hash()).is_ok_and(|own| own.is_some_and(|own| own.is_migrated()))
             {
@@ -219,7 +220,8 @@ fn put_in_place(file: StoreFile, next: &Path, dir: &Path) -> std::io::Result<()>
         std::fs::copy(&source, &staged)?;
         std::fs::File::options().write(true).open(&staged)?.sync_all()?;
         sync_directory(directory_of(&staged))?;
-        // With both copies, the new block would pass for the node's own. The ledger marks unfinished work.
+        // Remove the source before the rename, or after a crash `finish` would take the adopted block for the node's
+        // own chain. The ledger's source stays, since it marks the adoption as unfinished.
         if file == StoreFile::Blocks {
             std::fs::remove_file(&source)?;
             sync_directory(next)?;
@@ -282,7 +284,7 @@ fn join(
     let mut earlier = file.read(|| base.earlier())?;
     earlier.push(EarlierRun { path: file.read(|| base.path())?, last });
     let blocks = base.blocks(files, last)?;
-    // Its reader would keep each batch from using the pages that the one before has freed.
+    // Close the old ledger at once: its read transaction would keep redb from reusing pages during the load.
     drop(bring_up(own, base, &blocks, &genesis.params)?);
     let ledger = DatabaseFile::open(file, &dir.join(file.name()))?;
     stage(&ledger, pieces, state.utxo_count, dir, &AtomicBool::new(false))?;
@@ -318,7 +320,7 @@ fn make(
     fill: impl FnOnce(&Database) -> Result<ChainState, SnapshotError>,
 ) -> Result<Summary, SnapshotError> {
     let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
-    // Without a folder, so that adopting the block is one rename.
+    // Store the block in `blocks.redb` and not in a segment, so that adopting it takes a single rename.
     BlockFiles::new(create(StoreFile::Blocks)?, None, genesis.hash())?.write(&[&handover.block])?;
     let ledger = create(StoreFile::Ledger)?;
     let state = fill(&ledger)?;

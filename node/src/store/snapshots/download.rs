@@ -108,7 +108,7 @@ impl DownloadFiles {
         write_head(&mut file, Handover::clone(&self.handover)).map_err(&writing)?;
         for number in 0..=u8::MAX {
             check_running(stopped)?;
-            // A part without outputs is not fetched.
+            // A part without outputs was never fetched, so it has no file and gets only its end marker.
             if checked.contains_key(&number) {
                 let part = self.path_of(number);
                 File::open(&part).and_then(|mut pieces| io::copy(&mut pieces, &mut file)).map_err(&writing)?;

@@ -286,7 +286,7 @@ impl SnapshotFile {
                 work.advance(1);
             }
         }
-        // The second check names the wrong part.
+        // On a mismatch, check again part by part, so that the error says which part is corrupt.
         self.handover()?.state_with(set, &network).or_else(|error| self.check(stopped).and(Err(error.into())))
     }
 

@@ -68,7 +68,7 @@ impl KeptSnapshots {
         let files = paths.filter_map(|path| match SnapshotFile::open(&path).and_then(|file| self.checked(file)) {
             Ok(file) => Some(Arc::new(file)),
             Err(error) => {
-                // An incomplete file, or one whose blocks are gone, is no sign of a bad disk.
+                // Warn only of real damage. It is normal to find an unfinished file, or one whose blocks are gone.
                 if path.extension().is_some_and(|suffix| suffix == SUFFIX) && !matches!(error, SnapshotError::NoBlock) {
                     tracing::warn!(path = %path.display(), %error, "removing a damaged snapshot; check the disk");
                 }
@@ -138,7 +138,7 @@ impl KeptSnapshots {
     /// # Errors
     /// [`SnapshotError`], also if the file would bring the node close to stopping (D-23).
     pub fn keep(&self, height: Height) -> Result<(), SnapshotError> {
-        // On a tight disk the older one goes first. Otherwise no new one would ever fit.
+        // If a new snapshot does not fit, first delete all but the newest. Otherwise no new one would ever be written.
         if self.check_fits(&self.folder()).is_err()
             && let Some(newest) = self.files.load().first().map(|file| file.height())
         {
@@ -194,9 +194,9 @@ impl KeptSnapshots {
         let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
         let first = match self.chain.epoch(epoch)? {
             Some(StoredEpoch { first, .. }) => first,
-            // That epoch lies in the last gap, so all blocks before the gap are older (D-28).
+            // A snapshot skipped that epoch, so the blocks before the gap are even older, and can all go (D-28).
             None if self.epoch_before_gap()?.is_some_and(|before| before < epoch) => self.chain.first_block(),
-            None => return Ok(()), // the chain starts after that epoch
+            None => return Ok(()), // the stored chain starts after that epoch, so nothing is old enough
         };
         let pruned = match retention {
             Retention::Epochs(_) => self.chain.prune(first, &self.genesis, &self.stopped),
@@ -204,7 +204,7 @@ impl KeptSnapshots {
                 self.chain.prune_to(&Budget { bytes, floor: first, dir }, &self.genesis, &self.stopped)
             }
         };
-        // A joining node needs the blocks after its snapshot.
+        // Delete snapshots older than the first kept block: a joining node would need the blocks that follow them.
         self.remove(|file| file.height() < self.chain.first_block());
         pruned
     }
@@ -244,7 +244,7 @@ impl KeptSnapshots {
         if self.chain.dir().into_iter().flat_map(disks_of).any(|disk| is_same_disk(&disk, dir)) {
             return check_room(dir, bytes);
         }
-        // Another disk holds at most the vote history.
+        // The snapshot goes to a disk without chain data. Leave only the room that a vote history there would need.
         check_free(dir, bytes.saturating_add(HISTORY_FREE_BYTES_MIN))
     }
 
@@ -266,14 +266,15 @@ impl KeptSnapshots {
         // Concurrent snapshots of one height would write the same file.
         let _one = lock(&self.writing);
         let (ledger, undo) = self.ledger_at(height)?.ok_or(SnapshotError::NoBlock)?;
-        // Without its parents: a data directory that was renamed must find its place free when it is moved back (D-32).
+        // Do not create missing parents. If the data directory was renamed while the node runs, a new one at the old
+        // path would be in the way when the operator moves it back (D-32).
         if !dir.join(".").is_dir() {
             std::fs::create_dir(dir).map_err(SnapshotError::of_file("create", dir))?;
         }
         let file = dir.join(format!("chain-{height}.{SUFFIX}"));
         let part = file.with_extension(SUFFIX_UNFINISHED);
-        let _ = std::fs::remove_file(&part); // left over from a killed process
-        // All validators write at the same block, so on equal disks they would all stop together.
+        let _ = std::fs::remove_file(&part); // a killed process may have left this partial file
+        // All validators write a snapshot at the same block, so if it filled their disks, all would stop at once.
         self.check_fits(dir)?;
         let written = write(&ledger, undo, |height| self.chain.block(height), &self.genesis, &part, &self.stopped);
         if written.is_err() {
@@ -306,10 +307,11 @@ pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Sum
     crate::store::rescued::check_adopted(dir)?;
     let no_data = || StoreError::NoData { dir: dir.to_owned() };
     let database = DatabaseFile::look_at(StoreFile::Ledger, dir)?.ok_or_else(no_data)?;
-    layout_of(StoreFile::Ledger, &database, genesis.hash())?; // refuses another network
+    layout_of(StoreFile::Ledger, &database, genesis.hash())?; // fails if the ledger belongs to another network
     let base = Base::of(&database)?;
     let files = BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?;
-    // Without the journal, only these blocks are known to be recorded (D-3).
+    // Blocks above the checkpoint and the tip of the last stop may be left from a crash, and hold a signature that the
+    // journal lacks. They must not leave this node (D-3).
     let last = files.recorded_tip()?.clamp(base.height(), files.written(base.height())?.last);
     let blocks = base.blocks(files, last)?;
     let (ledger, _) = replay(base, &blocks, &genesis.params)?;
@@ -334,7 +336,8 @@ fn write(
     let mut last = block(state.height)?.ok_or(SnapshotError::NoBlock)?;
     let first = TrustedSet::of_genesis(genesis);
     let mut path = headers::path_to(state.height, &first, None, ledger, block)?;
-    // The block itself ends the path. The skip to it may need the late signatures that its child has added.
+    // The path's last header is the snapshot's own block, which is stored separately. Keep that header's commit: it
+    // includes late signatures from the next block, which a reader may need to verify the last skip.
     if let Some(own) = path.pop().filter(|own| own.commit != last.commit) {
         Arc::make_mut(&mut last).commit = own.commit;
     }

@@ -46,7 +46,7 @@ impl Trust<'_> {
         if !self.is_vouched_for(handover, genesis) && self.block != Some(block.hash) && known(header).is_none() {
             return Err(SnapshotError::Unknown(block));
         }
-        // The path must be valid too, since joining nodes and receipt readers will follow it.
+        // The block is trusted, but check the header path to it too: joining nodes and receipt readers will follow it.
         handover.follow_path(&TrustedSet::of_genesis(genesis), genesis, None).map_err(SnapshotError::Path)?;
         if handover.has_later_rules() && handover.block.block.matches_header() {
             return Err(SnapshotError::LaterRules(block.height));

@@ -103,7 +103,7 @@ impl Schedule {
         Ok(Self { info: chain.client().consensus_info().await?, now_ms: chain.client().network_time_ms() })
     }
 
-    /// Returns the time by which `height` is the next block.
+    /// Estimates when the chain will begin to decide block `height`, in milliseconds since 1970 UTC.
     const fn time_ms(&self, height: u64) -> u64 {
         let blocks = height.saturating_sub(self.info.height.0);
         self.now_ms.saturating_add(blocks.saturating_mul(self.info.block_interval_ms))

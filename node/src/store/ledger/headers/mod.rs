@@ -89,8 +89,8 @@ impl Skips {
         let missing = |height| StoreFile::Blocks.corrupt(format!("block {height} is missing"));
         let header_at = |height: Height| {
             let mut signed = signed_header(ledger, &*block(height)?.ok_or_else(|| missing(height))?)?;
-            // A node decides with a bare quorum, so one newcomer among those signers would break a skip. The child
-            // also has the precommits that came later. The genesis set needs none of them.
+            // A light client can skip to this header only if validators that it trusts have signed. The stored commit
+            // is a bare quorum, so add the late precommits from the next block. That is needless for the genesis set.
             if signed.next_validators != first.validators
                 && let Ok(Some(child)) = block(height.next())
                 && let Some(later) = &child.block.parent_commit
@@ -121,14 +121,14 @@ impl Skips {
         header_at: &dyn Fn(Height) -> Result<SignedHeader, StoreError>,
     ) -> Result<Vec<SignedHeader>, StoreError> {
         let begin = stored.last().map_or(Height(0), |last| last.header.height);
-        // A skip that ends among pruned blocks may be a dead end.
+        // A cached skip that ends at a pruned block is usable only if the stored path continues from that block.
         let leads_on = |end: &SignedHeader| {
             end.header.height >= begin || stored.iter().any(|signed| signed.header.height == end.header.height)
         };
         let parent = Height(height.0.saturating_sub(1));
         let mut path = Vec::new();
         while let Some(end) = self.get(&trusted).filter(|end| end.header.height < height && leads_on(end)) {
-            // The newest skip can still grow, as when absent validators return.
+            // The last cached skip may reach farther by now, as when absent validators sign again. Try to extend it.
             if parent > begin && self.get(&end.names()).is_none() {
                 let farther = header_at(parent)?;
                 if trusted.can_skip_to(&farther) {

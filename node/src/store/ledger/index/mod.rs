@@ -113,7 +113,8 @@ pub fn insert<const N: usize, V: Value + 'static>(
     let count = batch.rows.len() as u64;
     let bottom_rows = write.open_table(index)?.len()?;
     let capacity = |level| (bottom_rows / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN);
-    // A level that cannot hold the batch would only pass it on. That costs little for a few rows, and makes tests merge.
+    // Skip the empty upper levels that are too small for the batch, since they would only pass it on. A small batch
+    // still stops at level 1, which costs little and lets small tests exercise merging.
     let lowest = if batch.rows.len() > STEP_ROWS { 0 } else { 1 };
     let mut top = LEVELS - 1;
     while top > lowest && capacity(top) < count && open(write, index, top)?.is_empty()? {
@@ -123,7 +124,7 @@ pub fn insert<const N: usize, V: Value + 'static>(
     for level in (1..=top).rev() {
         let rows = open(write, index, level)?.len()?;
         if rows > capacity(level) {
-            // More than arrives, so that a level catches up after pruning has lowered the capacities.
+            // Merge twice as many rows as arrived, so that a level shrinks when pruning has lowered its capacity.
             merge(write, index, level, rows.min(2 * count) as usize)?;
         }
     }
@@ -138,7 +139,8 @@ pub fn append<const N: usize, V: Value + 'static>(
     batch: &Batch<N>,
 ) -> Result<(), redb::Error> {
     let Some((first, _)) = batch.rows.first() else { return Ok(()) };
-    // An earlier release does not know the table, and may have left its rows behind when it reset the ledger.
+    // Appending needs keys above all stored ones. Higher keys can exist if an earlier release, which does not know this
+    // table, has reset the ledger. Then fall back to ordinary inserts.
     if write.open_table(index)?.last()?.is_some_and(|(last, _)| last.value() >= first) {
         return put(write, index, 0, batch);
     }

@@ -94,7 +94,7 @@ pub(crate) fn back_up(
 
     progress("checking the backup");
     let found = run.target.examine(genesis, false, progress);
-    // Missing blocks cause further faults, for which the backup's disk is not to blame.
+    // Blocks that the node could not supply cause faults in this check, which must not be blamed on the backup's disk.
     if let Some(fault) = found.report.faults.into_iter().next().filter(|_| missing.is_empty()) {
         return Err(run.unusable(fault).into());
     }
@@ -228,7 +228,7 @@ impl Run<'_> {
     fn write(&mut self, files: &BlockFiles, blocks: &[Stored]) -> Result<(), StoreError> {
         let Some(segments) = files.segments().filter(|_| !blocks.is_empty()) else { return Ok(()) };
         self.check_room(SALVAGED_BYTES as u64)?;
-        // Rules only advance, so the last block that decodes has the latest.
+        // The backup's version must cover the newest rule set in it. Rule sets only advance, so the last block decides.
         let last = blocks.iter().rev().find_map(|block| decode_trusted::<CommittedBlock>(&block.bytes).ok());
         last.map_or(Ok(()), |block| files.raise_for(&block))?;
         segments.replace(blocks)?;

@@ -56,7 +56,7 @@ impl Source {
         let checkpoint = self.of_ledger::<ChainState>(META_STATE)?.map(|state| state.height).unwrap_or_default();
         let written = self.written()?;
         let journal_tip = self.journals.iter().filter_map(|path| durable_head(path)).map(|head| head.tip).max();
-        // A backup of a backup has neither, and only recorded blocks.
+        // If the source is itself a backup, it has no journal or signer, and all its blocks are known to be recorded.
         let has_node_run = journal_tip.is_some() || self.table.meta(META_SIGNER)?.is_some();
         let last = if has_node_run { written.recorded(journal_tip.unwrap_or_default()) } else { written.last };
         Ok(last.max(checkpoint))
@@ -69,7 +69,7 @@ impl Source {
         let last = in_segments.max(in_table.map(Height)).unwrap_or_default();
         let of_table = self.table.meta(META_BATCH).map(|value| value.and_then(batch_in));
         let batch = match in_segments {
-            // A stop without a checkpoint leaves its tip in the table (D-10).
+            // The table's `batch` may be higher: a node that stops without a checkpoint notes its tip there (D-10).
             Some(height) if height == last => {
                 self.segments.read(last)?.and_then(|stored| stored.batch).max(of_table.unwrap_or_default())
             }
@@ -90,7 +90,8 @@ impl Source {
                 bytes,
             }),
         };
-        // Without a turn, a restored node would take its blocks for leftovers (D-3).
+        // Give a block without a batch number its own height as one. A restored node would otherwise ignore the block
+        // as the leftover of an interrupted write (D-3).
         Ok(stored.map(|stored| Stored { batch: stored.batch.or(Some(height)), ..stored }))
     }
 
