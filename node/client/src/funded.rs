@@ -86,8 +86,9 @@ impl Chain {
         owners: &[Owner],
         recheck: Recheck,
     ) -> Result<Survey, Error> {
-        let Some(file) = cache.filter(|_| owners.len() > FEW_ADDRESSES) else {
-            return Ok(self.survey_once(owners).await?);
+        let file = match cache {
+            Some(file) if owners.len() > FEW_ADDRESSES => file,
+            _ => return Ok(self.survey_once(owners).await?),
         };
         let stored = self.cached_rows(file.clone(), owners).await;
         let from = if recheck == Recheck::All { 0 } else { first_block(stored.iter().take(owners.len())) };

@@ -55,7 +55,10 @@ impl Budget<'_> {
                 sweep_waiting(published, blocks.first(), stopped)?;
                 usage.rows_bytes = published.overlay().base().block_rows_bytes();
             }
-            let Some(cut) = usage.cut(self.bytes).filter(|_| !stopped.load(Ordering::Relaxed)) else { break };
+            if stopped.load(Ordering::Relaxed) {
+                break;
+            }
+            let Some(cut) = usage.cut(self.bytes) else { break };
             let before = lowest();
             // Blocks before a gap in the stored chain can only be pruned all at once, so never cut below the gap's end.
             prune(published, blocks, cut.max(blocks.first()).min(self.floor), genesis, stopped)?;

@@ -104,7 +104,10 @@ impl<T: Clone + Decode<()>, K: Ord> Sorted<T, K> {
 
     /// Returns the key of a run's next row, which is then in memory.
     fn next_key(&self, cursor: &mut Cursor<T>) -> Result<Option<K>, StoreError> {
-        if let Some(file) = self.0.file.as_ref().filter(|_| cursor.chunk.len() == 0 && !cursor.unread.is_empty()) {
+        if let Some(file) = &self.0.file
+            && cursor.chunk.len() == 0
+            && !cursor.unread.is_empty()
+        {
             cursor.chunk = read_chunk(file, &mut cursor.unread).map_err(failed(ACTION, &self.0.dir))?.into_iter();
         }
         Ok(cursor.chunk.as_slice().first().map(self.0.key))

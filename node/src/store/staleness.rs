@@ -159,7 +159,9 @@ pub(super) fn judge(
     }
     // A note of a higher entry number proves that the key has signed more. But a history that replaced a lost one
     // counts from the start again, so ignore notes while it cannot sign, and notes from below its tip.
-    if let Some(site) = site.filter(|_| history.is_complete()) {
+    if let Some(site) = site
+        && history.is_complete()
+    {
         let dirs = roles.iter().map(|role| role.dir.as_path()).chain([site.dir]);
         let noted = dirs.flat_map(|dir| noted_entries(dir, site.file, head.key, site.network));
         if let Some((later, _)) = noted.filter(|(at, number)| *at >= tip && *number > history.last_number()).max() {

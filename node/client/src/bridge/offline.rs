@@ -110,7 +110,7 @@ pub(super) fn facts(receipt: &Receipt, genesis: &Genesis, proven: Proven, checkp
     owners.sort();
     owners.dedup();
     let incomes = owners.iter().map(|owner| (owner, income(body, *owner))).filter(|(_, paid)| *paid > Amount::ZERO);
-    let reference = str::from_utf8(&body.memo).ok().filter(|_| !body.signers.is_empty());
+    let reference = if body.signers.is_empty() { None } else { str::from_utf8(&body.memo).ok() };
     object([
         ("txid", text(proven.txid)),
         ("height", proven.height.map(|height| height.0).into()),

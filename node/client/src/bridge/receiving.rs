@@ -152,7 +152,9 @@ fn status(status: &InvoiceStatus) -> Value {
         ("received", amount(status.received)),
         ("txids", status.txids.iter().map(text).collect()),
     ]);
-    if let Some(fields) = value.as_object_mut().filter(|_| !status.earlier.is_empty()) {
+    if !status.earlier.is_empty()
+        && let Some(fields) = value.as_object_mut()
+    {
         fields.insert("earlier".to_owned(), status.earlier.iter().map(text).collect());
     }
     value

@@ -117,7 +117,7 @@ impl Chain {
         let is_successor = description
             .as_ref()
             .is_some_and(|old| is_disposable(old) && is_disposable(&genesis) && old.time_ms < genesis.time_ms);
-        let expected = trust.genesis.or(before.filter(|_| !is_successor));
+        let expected = if is_successor { trust.genesis } else { trust.genesis.or(before) };
         if let Some(expected) = expected.filter(|expected| *expected != found) {
             return Err(Error::OtherNetwork { url: client.distrust(), found, expected });
         }
@@ -164,12 +164,12 @@ impl Chain {
     async fn apply_checkpoint(&mut self) -> Result<(), Error> {
         let newest = self.trust.checkpoints.iter().max_by_key(|checkpoint| checkpoint.height);
         let Some(&checkpoint) = newest.filter(|checkpoint| checkpoint.height > Height(0)) else { return Ok(()) };
-        let entry = self.client.require(checkpoint).await?;
+        let Some(entry) = self.client.require(checkpoint).await? else { return Ok(()) };
         // A recent checkpoint overrules the memory, which may stem from a lie at first use.
         let is_recent = checkpoint.time_ms.saturating_add(trust_period_ms(&self.genesis.params)) >= self.now_ms();
-        let Some(entry) = entry.filter(|_| is_recent || checkpoint.height > self.trusted().height) else {
+        if !is_recent && checkpoint.height <= self.trusted().height {
             return Ok(());
-        };
+        }
         match self.with_validators(checkpoint.height, entry).await {
             Ok(signed) => {
                 self.latest = Mutex::default();

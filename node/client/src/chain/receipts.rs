@@ -67,7 +67,7 @@ impl Chain {
     ) -> Result<Proof, Error> {
         let (mut receipt, proven) = self.check_answer(txid, answer, &mut checkpoint).await?;
         let path = self.headers_of(&receipt);
-        let anchor = path.first().filter(|_| self.is_anchored(checkpoint));
+        let anchor = if self.is_anchored(checkpoint) { path.first() } else { None };
         if let Some(anchor) = anchor {
             self.confirm(anchor).await?;
         }

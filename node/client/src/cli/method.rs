@@ -67,7 +67,10 @@ impl RpcArgs {
 
 fn parameter(text: &str) -> Result<Value, Error> {
     let is_hex = text.len() >= HEX_DIGITS_MIN && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let Some(value) = serde_json::from_str(text).ok().filter(|_| !is_hex) else { return Ok(text.into()) };
+    if is_hex {
+        return Ok(text.into());
+    }
+    let Ok(value) = serde_json::from_str(text) else { return Ok(text.into()) };
     // The value has kept only one of two equal names, so the node could not refuse them.
     check_unique_names(text).map_err(|error| {
         Error::input(format!(

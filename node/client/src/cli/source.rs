@@ -154,7 +154,9 @@ impl WalletSource {
             let state = self.state(home, kind)?;
             let mut trust = given.clone();
             // Development keys serve a new network at each start of `timed dev`.
-            if let Some(state) = state.as_ref().filter(|_| file.is_some() || kind != NetworkKind::Devnet) {
+            if let Some(state) = &state
+                && (file.is_some() || kind != NetworkKind::Devnet)
+            {
                 trust.file = Some(state.trust_file());
                 keep_payments(&client, &trust, state, home).await?;
             }
@@ -178,7 +180,9 @@ impl WalletSource {
             )),
             _ => {}
         }
-        if let Some(state) = state.as_ref().filter(|_| file.is_some() && chain.before.is_none())
+        if let Some(state) = &state
+            && file.is_some()
+            && chain.before.is_none()
             && counter(Some(state), home).read(client.host()).await?.is_none()
         {
             output.warn(&format!(
@@ -216,7 +220,9 @@ impl WalletSource {
         let trust_for = async |kind| {
             let mut trust = given.clone();
             // Trust in a mainnet expires, so it is carried on from the wallet or the last command.
-            if let Some(genesis) = trust.genesis.filter(|_| kind == NetworkKind::Mainnet) {
+            if kind == NetworkKind::Mainnet
+                && let Some(genesis) = trust.genesis
+            {
                 trust.file = file
                     .as_ref()
                     .and_then(|file| Some(self.state(file.home().ok()?, file.network()).ok()??.trust_file()));

@@ -36,7 +36,9 @@ impl Csv<'_> {
         let line = |(cells, details): Row, zone: &str| {
             let mut cells = cells.to_vec();
             cells.extend(period.map(|_| zone.to_owned()));
-            cells.extend(details.into_iter().filter(|_| self.has_details));
+            if self.has_details {
+                cells.extend(details);
+            }
             cells.join(if self.decimal_comma { ";" } else { "," }) + "\r\n"
         };
         let balance = |name, (date, units): (&str, u64)| -> Row {

@@ -117,7 +117,7 @@ impl Chain {
         let cutoff = Cutoff::of_first_listing(issued_ms, listing);
         // With short blocks and a good clock, the date gives the same cutoff, and no file is needed.
         let differs_from_date = cutoff.from_ms < dated.from_ms || !cutoff.earlier.is_empty();
-        if let Some(directory) = self.cutoffs.directory.as_ref().filter(|_| differs_from_date) {
+        if differs_from_date && let Some(directory) = &self.cutoffs.directory {
             // A failure is ignored, since a later process can fall back on the date.
             let _ = self.host().write(directory.join(&name), json!(cutoff).to_string()).await;
         }

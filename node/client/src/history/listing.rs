@@ -69,7 +69,9 @@ struct Cursor {
 impl Cursor {
     fn request<'a>(&'a self, query: &Query<'a>, limit: usize) -> PageRequest<'a> {
         let mut before = self.before;
-        if let Some(before) = before.as_mut().filter(|_| self.overlap.is_some()) {
+        if self.overlap.is_some()
+            && let Some(before) = &mut before
+        {
             before.position = before.position.saturating_add(1);
         }
         let wants_total = query.wants_total && before.is_none();
@@ -131,7 +133,9 @@ impl Chain {
         let active = self.active(query.owners, from, query.tip_min).await?;
         let owners = active.as_ref().map(|active| flagged(query.owners, &active.flags));
         let mut listing = self.list_each(Query { owners: owners.as_deref().unwrap_or(query.owners), ..query }).await?;
-        if let Some(active) = active.filter(|_| !is_removed(Safeguard::ActivityTip)) {
+        if let Some(active) = active
+            && !is_removed(Safeguard::ActivityTip)
+        {
             // A later block may pay an address that was left out.
             listing.tip = listing.tip.map(|tip| if active.tip.height < tip.height { active.tip } else { tip });
             listing.view = listing.view.merge(active.view);
@@ -172,7 +176,7 @@ impl Chain {
             let mut lag = None;
             for (cursor, answer) in std::mem::take(&mut cursors).into_iter().zip(answers) {
                 let (tip, page) = answer?;
-                let tip = tip.filter(|_| !is_removed(Safeguard::OwnTip));
+                let tip = if is_removed(Safeguard::OwnTip) { None } else { tip };
                 let source = tip.into_iter().fold(sum.view.clone(), |view, tip| tip.view(view));
                 self.ensure_same_network(&source)?;
                 if !cursor.is_reached(&query, &page, tip) {
@@ -181,7 +185,9 @@ impl Chain {
                     continue;
                 }
                 backoff = Backoff::new(self.host());
-                tips.extend(tip.filter(|_| cursor.before.is_none()));
+                if cursor.before.is_none() {
+                    tips.extend(tip);
+                }
                 cursors.extend(self.add_page(&mut sum, query, cursor, page, tip)?);
             }
             if cursors.is_empty() {

@@ -219,7 +219,7 @@ impl Chain {
         entry.received = paid_to(body, owners).units();
         entry.spent = self.spent(body, owners).await;
         let is_sole_payer = !entry.coinbase && entry.spent == body.input_sum().map(Amount::units);
-        let fee = body.fee().filter(|_| is_sole_payer).unwrap_or_default().units();
+        let fee = if is_sole_payer { body.fee().unwrap_or_default().units() } else { 0 };
         let is_own = |owner: &Owner| owners.contains(owner);
         let gross = i128::from(sum(body.outputs.iter().filter(|output| is_own(output.lock.owner())))) + i128::from(fee);
         let amount = entry.spent.and_then(|spent| (gross - i128::from(spent)).try_into().ok());

@@ -129,7 +129,8 @@ impl Chain {
             later = self.list(rest).await?.entries;
         }
         let is_cut = entries.len() >= query.extent.count;
-        let first = entries.last().filter(|_| is_cut).map_or(0, height_of).max(listing.first_block());
+        let cut_at = if is_cut { entries.last().map_or(0, height_of) } else { 0 };
+        let first = cut_at.max(listing.first_block());
         let known: Vec<&Entry> = later.iter().chain(&*entries).filter(|entry| height_of(entry) >= first).collect();
         let mut stakes = Stakes::unspent(self, query.owners, slashings);
         stakes.follow(&known, tip).await?;

@@ -181,7 +181,7 @@ impl Chain {
             }
             for mut entry in run.iter().cloned() {
                 entry.book_as_listed();
-                entry.booking.date = entry.time_ms.filter(|_| entry.height <= Some(last_block)).map(date);
+                entry.booking.date = if entry.height <= Some(last_block) { entry.time_ms.map(date) } else { None };
                 entries.push(entry);
             }
         }
@@ -245,7 +245,7 @@ impl Chain {
             }
             let after = Some(self.survey_once(query.owners).await?.balance.total());
             if before == after || tries == QUIET_TRIES {
-                return Ok((listing, Anchor::LastPayment, after.filter(|_| before == after)));
+                return Ok((listing, Anchor::LastPayment, if before == after { after } else { None }));
             }
             before = after;
             tries += 1;

@@ -135,7 +135,10 @@ impl Journal {
             has_moved |= self.host().read(state.join(&name).join(MOVED)).await?.is_some();
             directories.push((state.join(&name), false));
         }
-        for state in std::iter::once(&self.state).chain(&self.others).filter(|_| has_moved) {
+        if !has_moved {
+            return Ok(directories);
+        }
+        for state in std::iter::once(&self.state).chain(&self.others) {
             let names = self.host().list(state.clone()).await?;
             let foreign = names.into_iter().filter(|other| other.ends_with(&ending) && *other != name);
             directories.extend(foreign.map(|other| (state.join(other), true)));
@@ -223,7 +226,10 @@ impl Journal {
 
     /// Records that an attempt is final.
     pub(crate) async fn prove(&self, record: &mut Record, paid: &Paid) -> Result<(), Error> {
-        let Some(proven) = paid.proven.filter(|_| record.facts.proof.is_none()) else { return Ok(()) };
+        if record.facts.proof.is_some() {
+            return Ok(());
+        }
+        let Some(proven) = paid.proven else { return Ok(()) };
         let record::Facts { id, key, topic, is_refund, .. } = record.facts.clone();
         let mut files = vec![(paid.txid.to_string(), String::new())];
         // Their signed files may still be submitted.
@@ -234,7 +240,9 @@ impl Journal {
             files.extend(is_refund.then(|| (format!("{topic}.refunds/{}-{units}", paid.txid), String::new())));
             files.push((topic, paid.txid.to_string()));
         }
-        if let Some(id) = id.filter(|_| !is_removed(Safeguard::LastingId)) {
+        if let Some(id) = id
+            && !is_removed(Safeguard::LastingId)
+        {
             let body = hex::encode(encode(&paid.body));
             files.push((id_name(&id), json!(PaidId { id, key, body, proof: proven.into() }).to_string()));
         }
@@ -262,8 +270,10 @@ impl Journal {
 
     /// Removes a record although an attempt may still become final.
     pub(crate) async fn forget(&self, record: Record) -> Result<(), Error> {
-        for attempt in record.live().iter().filter(|_| record.facts.proof.is_none()) {
-            self.host().write(self.done(attempt.txid().to_string()), FORGOTTEN.to_owned()).await?;
+        if record.facts.proof.is_none() {
+            for attempt in record.live() {
+                self.host().write(self.done(attempt.txid().to_string()), FORGOTTEN.to_owned()).await?;
+            }
         }
         self.remove(record).await
     }

@@ -131,7 +131,10 @@ impl Wallet {
         others.retain(|seen| self.is_own(&seen.body) && seen.body != *draft);
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
         let excess = sum([paid, income(draft, payee)].into_iter()).checked_sub(due).unwrap_or_default();
-        Ok(others.last().filter(|_| excess > Amount::ZERO).map(|last| {
+        if excess == Amount::ZERO {
+            return Ok(None);
+        }
+        Ok(others.last().map(|last| {
             let [paid, due, excess] = [paid, due, excess].map(format_time);
             format!(
                 "{paid} of {due} TIME were refunded, as by {}, so this file refunds {excess} TIME too much",

@@ -347,7 +347,7 @@ fn coins_of(open: &Open<'_>, is_wanted: fn(&Record) -> bool) -> BTreeSet<OutPoin
 
 /// Returns the coin that all attempts of a resumed payment spend.
 fn anchor(resumed: Option<&Record>) -> Option<OutPoint> {
-    resumed.and_then(Record::anchor).filter(|_| !is_removed(Safeguard::SharedCoin))
+    if is_removed(Safeguard::SharedCoin) { None } else { resumed.and_then(Record::anchor) }
 }
 
 /// Returns whether a running payment spends the [`anchor`] of a resumed one.
@@ -359,7 +359,7 @@ pub(super) fn is_anchor_busy(open: &Open<'_>, resumed: Option<&Record>) -> bool 
 /// Returns the output that takes what the fee leaves, if there is one.
 fn remainder<'a>(order: &Order, body: &'a mut TransactionBody) -> Option<&'a mut Output> {
     let exists = body.outputs.len() > order.outputs.len() || matches!(order.kind, Kind::Everything | Kind::Merge);
-    body.outputs.last_mut().filter(|_| exists)
+    if exists { body.outputs.last_mut() } else { None }
 }
 
 /// Adds the run's salt to the fee, as far as the change and `fee_max` allow.

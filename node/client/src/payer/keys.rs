@@ -87,7 +87,9 @@ impl Keyring {
     fn derived(&self, count: usize) -> MutexGuard<'_, Derived> {
         let mut derived = self.derived.lock().unwrap_or_else(PoisonError::into_inner);
         let missing = derived.owners.len() as u32..count.min(ADDRESSES_MAX) as u32;
-        if let Some((phrase, network)) = self.phrase.as_ref().filter(|_| !missing.is_empty()) {
+        if !missing.is_empty()
+            && let Some((phrase, network)) = &self.phrase
+        {
             phrase.keys(*network, ACCOUNT, missing).into_iter().for_each(|key| derived.add_secret(key));
         }
         derived

@@ -144,7 +144,10 @@ impl Wallet {
         }
         record.assign(order);
         let was_sent = record.facts.reported && order.id.is_none();
-        if let Some(sent) = record.latest().filter(|_| was_sent && is_removed(Safeguard::SentIsNotPaid)) {
+        if was_sent
+            && is_removed(Safeguard::SentIsNotPaid)
+            && let Some(sent) = record.latest()
+        {
             return Err(Error::AlreadyPaid(sent.txid()));
         }
         let paid = match record.paid() {

@@ -130,7 +130,9 @@ impl Wallet {
         for record in &mut open.records {
             let is_in_doubt = record.is_idle() && !record.facts.reported && record.facts.proof.is_none();
             let paid = if is_in_doubt { self.chain.winner(record.live()).await } else { None };
-            if let Some(paid) = paid.as_ref().filter(|_| !is_removed(Safeguard::FinalId)) {
+            if let Some(paid) = &paid
+                && !is_removed(Safeguard::FinalId)
+            {
                 self.journal.prove(record, paid).await?;
             }
             all.extend(Unfinished::of(record).map(|payment| match paid {

@@ -61,7 +61,7 @@ impl From<RpcFailure> for Obstacle {
 /// Returns `max_fee` if the transaction may be above the default fee ceiling of nodes.
 fn raised_ceiling(transaction: &Transaction, max_fee: Option<Amount>) -> Option<Amount> {
     let fee = transaction.body.fee().unwrap_or_default();
-    max_fee.filter(|_| fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()))
+    if fee > fee_limit(transaction.encoded_len(), transaction.body.new_outputs()) { max_fee } else { None }
 }
 
 impl Client {

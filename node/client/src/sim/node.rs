@@ -361,13 +361,17 @@ impl<'a> Server<'a> {
             })
         };
         let before = params[2]["height"].as_u64().zip(params[2]["position"].as_u64());
-        let mut pool =
-            Vec::from_iter(self.pending().filter_map(|pending| entry(pending, "pending")).filter(|_| before.is_none()));
+        let mut pool: Vec<Value> = Vec::new();
+        if before.is_none() {
+            pool.extend(self.pending().filter_map(|pending| entry(pending, "pending")));
+        }
         let mut page = Vec::new();
         for done in self.finals().rev() {
             let position = self.state.ledger.finals.iter().position(|other| std::ptr::eq(other, done)).unwrap() as u64;
-            let is_due = before.is_none_or(|before| (self.height_of(done), position) < before);
-            let Some(mut entry) = entry(&done.transaction, "final").filter(|_| is_due) else { continue };
+            if before.is_some_and(|before| (self.height_of(done), position) >= before) {
+                continue;
+            }
+            let Some(mut entry) = entry(&done.transaction, "final") else { continue };
             if self.height_of(done) == IN_POOL {
                 entry["admitted_ms"] = json!(done.time_ms);
                 pool.push(entry);
@@ -378,7 +382,7 @@ impl<'a> Server<'a> {
             }
         }
         pool.truncate(params[6].as_u64().map_or(usize::MAX, |limit| limit as usize));
-        let last = page.last().filter(|_| params[1] == page.len());
+        let last = if params[1] == page.len() { page.last() } else { None };
         let mut history =
             json!({"next": last.map(|last| json!({"height": last["height"], "position": last["position"]}))});
         (history["pool"], history["transactions"]) = (pool.into(), page.into());

@@ -145,7 +145,8 @@ impl Wish {
         };
         let returned = process.run(timeout_ms, work).await;
         // A killed process has left its output.
-        let printed = screen.printed.filter(|_| returned.is_none() && !process.step());
+        let was_killed_after_printing = screen.printed.is_some() && returned.is_none() && !process.step();
+        let printed = if was_killed_after_printing { screen.printed } else { None };
         books.borrow_mut().printed.extend(printed.as_ref().map(|paid| paid.txid));
         returned.or(printed.map(Ok))
     }

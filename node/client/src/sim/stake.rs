@@ -140,7 +140,9 @@ async fn export(world: &World, period: Option<[u64; 2]>) {
             let lacks = statement.lacks();
             state.check(lacks.is_empty() || !has_archive, || format!("an archive was there, but {lacks:?}"));
             // An old node lists no slashings. The export then warns that its balances may be wrong, so skip them.
-            if let Some(tip) = statement.listing.tip.filter(|_| !statement.lacks_slashings) {
+            if !statement.lacks_slashings
+                && let Some(tip) = statement.listing.tip
+            {
                 let [first, end] = period.unwrap_or([1, tip.height + 1]);
                 check_rows(&mut state, &statement, first.max(statement.missing_below.unwrap_or_default())..end);
             }

@@ -127,7 +127,9 @@ impl Endpoint {
     /// Returns the `Authorization` header. The cookie file is read at first, and if `is_stale`.
     pub(super) fn authorization(&self, is_stale: bool) -> Result<Option<HeaderValue>, RpcFailure> {
         let mut known = self.authorization.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(cookie) = self.cookie.as_ref().filter(|_| is_stale || known.is_none()) {
+        if let Some(cookie) = &self.cookie
+            && (is_stale || known.is_none())
+        {
             let unusable =
                 |why: &str| self.forbidden(format!("cannot use the cookie file {}: {why}", cookie.display()));
             let text = read_text(cookie).map_err(|error| match error.kind() {
@@ -186,12 +188,15 @@ impl Endpoint {
         request: &str,
         timeout: Duration,
     ) -> Result<Result<Reply, ureq::Error>, RpcFailure> {
-        let sender = self.proxied.as_ref().filter(|_| route == Route::Proxy).unwrap_or(&self.direct);
+        let sender = match &self.proxied {
+            Some(proxied) if route == Route::Proxy => proxied,
+            _ => &self.direct,
+        };
         let limit = Some(route.connect_timeout());
         let post = |authorization: Option<HeaderValue>| {
             let mut response = sender.send(|agent| {
                 let config = agent.post(&self.url).config().timeout_global(Some(timeout)).timeout_connect(limit);
-                let post = config.timeout_resolve(limit.filter(|_| route == Route::Quick)).build();
+                let post = config.timeout_resolve(if route == Route::Quick { limit } else { None }).build();
                 let post = authorization.iter().fold(post, |post, value| post.header("authorization", value));
                 post.content_type("application/json").send(request)
             })?;

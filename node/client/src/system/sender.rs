@@ -36,7 +36,7 @@ fn is_of_proxy(response: &Response<Body>, refusal: &str) -> bool {
 impl Sender {
     /// Returns a client for the server at `url`, whose agents `agent` makes.
     pub(crate) fn new(url: &str, proxy: Option<&Proxy>, agent: impl Fn(Option<Proxy>) -> Agent) -> Self {
-        let forwarding = proxy.filter(|_| !url.starts_with("https")).map(|proxy| agent(Some(proxy.clone())));
+        let forwarding = if url.starts_with("https") { None } else { proxy.map(|proxy| agent(Some(proxy.clone()))) };
         let first = proxy.map(|proxy| tunnelling(proxy).unwrap_or_else(|| proxy.clone()));
         Self { agent: agent(first), forwarding, refusal: Mutex::new(None) }
     }

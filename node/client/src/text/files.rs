@@ -64,7 +64,7 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks();
         let units = Zeroizing::new(pairs.iter().copied().map(unit).collect::<Vec<_>>());
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+        if rest.is_empty() { String::from_utf16(&units).ok() } else { None }
     };
     let text = match bytes {
         [0xff, 0xfe, ..] | [1..0x80, 0, _, 0, ..] => utf16(u16::from_le_bytes),
@@ -84,8 +84,9 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
 /// The path is empty, or begins with something that only a shell can expand.
 pub fn clean_path(written: impl AsRef<OsStr>) -> io::Result<PathBuf> {
     let written = Path::new(&written);
-    let Some(text) = written.to_str().filter(|_| !written.exists()).map(clean_text) else {
-        return Ok(written.to_owned());
+    let text = match written.to_str() {
+        Some(text) if !written.exists() => clean_text(text),
+        _ => return Ok(written.to_owned()),
     };
     if text.is_empty() {
         return Err(io::Error::new(ErrorKind::InvalidInput, "the path is empty"));

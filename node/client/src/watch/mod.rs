@@ -381,7 +381,8 @@ impl Watcher {
             }
             // Only a pass without payments shows what listing costs.
             let cost = if pass.has_news { Duration::ZERO } else { watch.elapsed() };
-            let Some(events) = news.as_mut().filter(|_| self.client.node() == subscribed_at) else {
+            let events = if self.client.node() == subscribed_at { news.as_mut() } else { None };
+            let Some(events) = events else {
                 delivery.retry_until(host.sleep(POLL_INTERVAL.max(cost * POLL_PAUSE_FACTOR))).await?;
                 continue;
             };

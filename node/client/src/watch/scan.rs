@@ -153,7 +153,9 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         if addresses == owners.len() {
             return Ok(());
         }
-        if let Some(new) = owners.get(addresses..).filter(|_| addresses > 0) {
+        if addresses > 0
+            && let Some(new) = owners.get(addresses..)
+        {
             let listing = match self.list(new, start, None).await {
                 Err(Error::MissingBlocks { below, .. }) if below <= self.progress.from => {
                     let count = new.len();
@@ -235,7 +237,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
                 txid,
                 address,
                 amount: *amount,
-                reference: String::from_utf8(body.memo.clone()).ok().filter(|_| !body.signers.is_empty()),
+                reference: if body.signers.is_empty() { None } else { String::from_utf8(body.memo.clone()).ok() },
                 memo: hex::encode(&body.memo),
                 payers: payers(body).iter().map(|payer| chain.address(payer)).collect(),
                 height,

@@ -228,9 +228,9 @@ impl BlockFiles {
     pub fn write(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         let Some(batch) = blocks.first().map(|first| first.block.header.height) else { return Ok(()) };
         blocks.iter().try_for_each(|block| self.raise_for(block))?;
-        match self.segments().filter(|_| self.is_migrated()) {
-            Some(segments) => segments.append(&encoded(blocks, Some(batch))),
-            None => self.write_table(|database| table::write(database, blocks, batch)),
+        match self.segments() {
+            Some(segments) if self.is_migrated() => segments.append(&encoded(blocks, Some(batch))),
+            _ => self.write_table(|database| table::write(database, blocks, batch)),
         }
     }
 

@@ -145,7 +145,7 @@ impl DatabaseFile {
     pub fn cause(&self, error: StoreError) -> StoreError {
         let is_sequel =
             matches!(&error, StoreError::Database { source, .. } if matches!(**source, redb::Error::PreviousIo));
-        self.damage().filter(|_| is_sequel).unwrap_or(error)
+        if is_sequel { self.damage().unwrap_or(error) } else { error }
     }
 
     /// Checks the checksums of all pages, and the list of free ones.

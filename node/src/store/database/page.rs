@@ -52,7 +52,7 @@ impl Pointer {
     /// Returns the two lists of tables that a slot of the header names.
     pub fn of_slot(slot: &[u8]) -> [Option<Self>; 2] {
         let shape = Shape { key: None, value: None, lists_tables: true };
-        [(1, 8), (2, 40)].map(|(flag, root)| Self::root(slot, root, shape).filter(|_| is_set(slot, flag)))
+        [(1, 8), (2, 40)].map(|(flag, root)| if is_set(slot, flag) { Self::root(slot, root, shape) } else { None })
     }
 
     /// Reads the page into `buffer`. Returns `None` if it is unreadable or has other content.
@@ -68,8 +68,9 @@ impl Pointer {
 
     /// Returns the root of the table that a row of a list of tables describes, unless it is empty.
     pub fn of_table(row: &[u8]) -> Option<Self> {
-        let width = |at| number(row, at + 1).filter(|_| is_set(row, at));
-        Self::root(row, 10, Shape { key: width(42), value: width(47), lists_tables: false }).filter(|_| is_set(row, 9))
+        let width = |at| if is_set(row, at) { number(row, at + 1) } else { None };
+        let shape = Shape { key: width(42), value: width(47), lists_tables: false };
+        if is_set(row, 9) { Self::root(row, 10, shape) } else { None }
     }
 }
 

@@ -97,7 +97,7 @@ impl HistoryHead {
         let says_so = |record: &Record| matches!(record, Record::Suspension(Some(_)));
         Self {
             voted: Voted::after_all(self.voted, records, &self.key),
-            doubt: self.doubt.filter(|_| !records.iter().any(says_so)),
+            doubt: if records.iter().any(says_so) { None } else { self.doubt },
             ..self.clone()
         }
     }

@@ -124,7 +124,9 @@ impl OpenHistory {
     /// Puts a copy at the configured path once nothing is written any more, for those who do not know the rescued name:
     /// earlier releases, and a restore that spares only the history. The next start [removes it](discard_copy).
     pub(in crate::store) fn leave_copy(&self) {
-        if let Some(Ok(content)) = self.rescued.as_ref().filter(|_| self.unsaved.is_none()).map(std::fs::read) {
+        if self.unsaved.is_none()
+            && let Some(Ok(content)) = self.rescued.as_ref().map(std::fs::read)
+        {
             let _ = replace_private(&self.open.path, &content);
         }
     }

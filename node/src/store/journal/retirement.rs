@@ -57,7 +57,10 @@ impl OldHistory {
 
     /// Returns the height of the last block that the validator is known to have had.
     pub(crate) fn tip(&self) -> Height {
-        let voted = self.head.voted.filter(|_| !self.head.is_retired).unwrap_or_default();
+        if self.head.is_retired {
+            return self.tip;
+        }
+        let voted = self.head.voted.unwrap_or_default();
         self.tip.max(Height(voted.height.0.saturating_sub(1)))
     }
 

@@ -229,7 +229,8 @@ impl Check<'_> {
             };
             // A block without a stored parent may be that of a snapshot, whose transactions are not indexed (D-20).
             let is_indexed = height == Height(1) || blocks.has(Height(height.0 - 1));
-            if let Some(indexes) = ledger.as_ref().filter(|_| is_indexed)
+            if is_indexed
+                && let Some(indexes) = &ledger
                 && height <= indexes.tip()
                 && self.found.report.take(check_indexes(indexes, &block)).is_none()
             {

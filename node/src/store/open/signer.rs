@@ -58,9 +58,10 @@ pub(in crate::store) fn usable_blocks(
 /// block, that start need not withhold it. After a power failure, this node may be the only one that has it.
 pub(crate) fn confirm_last_block(dir: &Path, history: &Path, network: GenesisHash) -> Result<(), StoreError> {
     let _lock = DirectoryLock::of_data(dir)?;
-    let Some(head) = durable_head(history).filter(|_| dir.join(StoreFile::Blocks.name()).exists()) else {
+    let Some(head) = durable_head(history) else { return Ok(()) };
+    if !dir.join(StoreFile::Blocks.name()).exists() {
         return Ok(());
-    };
+    }
     let files = BlockFiles::open(dir, network)?;
     let is_its_history = files.signer()?.is_some_and(|signer| signer.key.is_some() && signer.key == key_of(&head));
     if is_its_history && files.last()? <= Some(head.tip) {

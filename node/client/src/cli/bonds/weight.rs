@@ -114,7 +114,7 @@ impl<'a> Remaining<'a> {
         };
         let voting = list.iter().filter(|listed| listed.will_vote());
         let has_effect = voting.clone().any(|listed| weight(listed) < listed.bonded.0);
-        Self(voting.filter(|_| has_effect).map(|listed| (listed, weight(listed).into())).collect())
+        Self(if has_effect { voting.map(|listed| (listed, weight(listed).into())).collect() } else { Vec::new() })
     }
 
     /// Returns a warning if absent keys hold a third.
@@ -141,7 +141,7 @@ impl<'a> Remaining<'a> {
     /// Returns the share of `weight`, if it can block a quorum.
     fn blocking_percent(&self, weight: u128) -> Option<u128> {
         let total: u128 = self.0.iter().map(|(_, weight)| weight).sum();
-        (weight * 100).checked_div(total).filter(|_| weight * 3 >= total)
+        if weight * 3 >= total { (weight * 100).checked_div(total) } else { None }
     }
 }
 

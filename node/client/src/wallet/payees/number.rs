@@ -86,7 +86,8 @@ pub(super) fn with_mark(cell: &str, mark: char) -> Option<Amount> {
         return parse_amount(&number).ok();
     }
     if let Some(number) = Scientific::parse(&number, mark) {
-        return number.amount().filter(|_| !number.may_be_rounded());
+        let amount = number.amount()?;
+        return if number.may_be_rounded() { None } else { Some(amount) };
     }
     let (whole, fraction) = number.split_once(mark).unwrap_or((&number, "0"));
     let groups: Vec<&str> = whole.split(|c| is_blank(c) || ".,'’".contains(c)).collect();
@@ -95,7 +96,7 @@ pub(super) fn with_mark(cell: &str, mark: char) -> Option<Amount> {
         (1..=3).contains(&first.len()) && !first.starts_with('0') && rest.iter().all(|group| group.len() == 3);
     // In a list, "5." is the number of a row, or the first half of an amount.
     let is_valid = !number.is_empty() && !fraction.is_empty() && (rest.is_empty() || is_grouped);
-    parse_amount(&format!("0{}.{fraction}", groups.concat())).ok().filter(|_| is_valid)
+    if is_valid { parse_amount(&format!("0{}.{fraction}", groups.concat())).ok() } else { None }
 }
 
 /// A number with an exponent.

@@ -95,7 +95,9 @@ pub(crate) fn back_up(
     progress("checking the backup");
     let found = run.target.examine(genesis, false, progress);
     // Blocks that the node could not supply cause faults in this check, which must not be blamed on the backup's disk.
-    if let Some(fault) = found.report.faults.into_iter().next().filter(|_| missing.is_empty()) {
+    if missing.is_empty()
+        && let Some(fault) = found.report.faults.into_iter().next()
+    {
         return Err(run.unusable(fault).into());
     }
     let missing = missing.ranges().chain(found.damaged.ranges()).collect();
@@ -226,7 +228,10 @@ impl Run<'_> {
     }
 
     fn write(&mut self, files: &BlockFiles, blocks: &[Stored]) -> Result<(), StoreError> {
-        let Some(segments) = files.segments().filter(|_| !blocks.is_empty()) else { return Ok(()) };
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        let Some(segments) = files.segments() else { return Ok(()) };
         self.check_room(SALVAGED_BYTES as u64)?;
         // The backup's version must cover the newest rule set in it. Rule sets only advance, so the last block decides.
         let last = blocks.iter().rev().find_map(|block| decode_trusted::<CommittedBlock>(&block.bytes).ok());
