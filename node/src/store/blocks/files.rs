@@ -69,7 +69,7 @@ impl BlockFiles {
         network: GenesisHash,
     ) -> Result<Self, StoreError> {
         let file = StoreFile::Blocks;
-        match schema::update(file, &database, network)? {
+        match schema::layout_of(file, &database, network)? {
             Layout::Current => {}
             Layout::None => file.tried(|| table::fill(&database, network))?,
             Layout::Earlier(found) => return Err(file.other_version(found)),

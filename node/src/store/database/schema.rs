@@ -1,13 +1,11 @@
-//! Database layout versions and migrations (`SPEC.md` D-6, D-8).
+//! Database layout versions (`STORE.md`, "Versions").
 //!
-//! To change a layout, raise its version. The block database needs a migration step. A ledger
-//! without a step is rebuilt from the blocks, but that is impossible on nodes that lack early
-//! blocks, so they need a step too.
+//! No start converts a file. A new layout gets a higher version, and the program goes on reading the earlier ones. A
+//! file's version is raised in place, at the latest when it first holds something that older programs would misread.
+//! Below a file's first supported version, blocks are refused, and a ledger is rebuilt if all blocks are stored.
 
-use super::durable_write;
 use crate::store::{StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableError, WriteTransaction};
-use std::cmp::Ordering;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::rules::RuleSet;
@@ -37,23 +35,14 @@ pub const META_SCHEMA: &str = "schema";
 /// Key in [`META`]: the genesis hash.
 pub const META_GENESIS: &str = "genesis";
 
-/// Migrates a database from one layout to the next.
-type Step = fn(&WriteTransaction) -> Result<(), redb::Error>;
-
-/// Migration steps, each with its file and source version.
-type Steps = [(StoreFile, u32, Step)];
-
-/// All migration steps to the current layouts.
-const STEPS: &Steps = &[];
-
-/// The layout of a database after all possible migrations.
+/// The layout of a database, compared with those that this program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// The database is new.
     None,
-    /// The layout that this program writes.
+    /// A version that this program uses as it is.
     Current,
-    /// An earlier version without a migration.
+    /// A version that is too old for this program.
     Earlier(u32),
 }
 
@@ -82,44 +71,17 @@ impl StoreFile {
     }
 }
 
-/// Migrates a database, which must belong to this network and not have a later version.
-pub fn update(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
-    update_by(STEPS, file, database, network)
-}
-
-fn update_by(steps: &Steps, file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
-    let mut layout = layout_of(file, database, network)?;
-    while let Layout::Earlier(version) = layout {
-        let Some((_, _, step)) = steps.iter().find(|(of, from, _)| (*of, *from) == (file, version)) else { break };
-        file.tried(|| {
-            let transaction = durable_write(database)?;
-            step(&transaction)?;
-            write_version(&transaction, version + 1)?;
-            Ok::<_, redb::Error>(transaction.commit()?)
-        })?;
-        tracing::info!(%file, version = version + 1, "the layout was brought up to date");
-        layout = layout_of(file, database, network)?;
-    }
-    Ok(layout)
-}
-
-/// Returns whether an earlier version can be migrated to the current one.
-pub fn can_update(file: StoreFile, version: u32) -> bool {
-    (version..file.first_version()).all(|version| STEPS.iter().any(|(of, from, _)| (*of, *from) == (file, version)))
-}
-
 /// Returns the layout of a database, which must belong to this network and not have a later
 /// version.
 pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
     let Some((version, found)) = network_of(file, database)? else { return Ok(Layout::None) };
     let is_current = (file.first_version()..=file.version()).contains(&version);
-    match if is_current { Ordering::Equal } else { version.cmp(&file.version()) } {
-        Ordering::Equal if found == network => Ok(Layout::Current),
-        Ordering::Equal => Err(StoreError::OtherGenesis { file, found, expected: network }),
-        // Another version may hash the same genesis differently, so for a file of another version, a different hash is
-        // reported as a version mismatch.
-        Ordering::Less if found == network => Ok(Layout::Earlier(version)),
-        Ordering::Less | Ordering::Greater => Err(file.other_version(version)),
+    match (is_current, found == network) {
+        (true, true) => Ok(Layout::Current),
+        (true, false) => Err(StoreError::OtherGenesis { file, found, expected: network }),
+        (false, true) if version < file.first_version() => Ok(Layout::Earlier(version)),
+        // Another version may hash the same genesis differently, so blame the version even if the hash differs.
+        (false, _) => Err(file.other_version(version)),
     }
 }
 
@@ -182,67 +144,30 @@ fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), red
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::blocks::table::{self, BLOCKS};
+    use crate::store::blocks::table;
     use redb::backends::InMemoryBackend;
 
     const NETWORK: GenesisHash = GenesisHash([7; 32]);
 
-    /// Returns a block database of this version with one row.
+    /// Returns a block database of this version.
     fn blocks(version: u32) -> Database {
         let database = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
         table::fill(&database, NETWORK).unwrap();
         let transaction = database.begin_write().unwrap();
-        transaction.open_table(BLOCKS).unwrap().insert(1, b"old".as_slice()).unwrap();
         write_version(&transaction, version).unwrap();
         transaction.commit().unwrap();
         database
     }
 
-    fn row(database: &Database) -> Vec<u8> {
-        let blocks = database.begin_read().unwrap().open_table(BLOCKS).unwrap();
-        blocks.get(1).unwrap().unwrap().value().to_vec()
-    }
-
-    fn append(transaction: &WriteTransaction, byte: u8) -> Result<(), redb::Error> {
-        let mut blocks = transaction.open_table(BLOCKS)?;
-        let row = blocks.get(1)?.map(|row| [row.value(), &[byte]].concat()).unwrap_or_default();
-        blocks.insert(1, row.as_slice())?;
-        Ok(())
-    }
-
     #[test]
-    fn blocks_of_earlier_versions_go_through_all_steps_in_order() {
-        let steps: &Steps = &[
-            (StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 1, |transaction| append(transaction, b'2')),
-            (StoreFile::Ledger, BLOCKS_VERSION_RULES_1 - 2, |transaction| append(transaction, b'?')),
-            (StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 2, |transaction| append(transaction, b'1')),
-        ];
-        let database = blocks(BLOCKS_VERSION_RULES_1 - 2);
-        for _ in 0..2 {
-            assert_eq!(update_by(steps, StoreFile::Blocks, &database, NETWORK).unwrap(), Layout::Current);
-            assert_eq!(row(&database), b"old12");
-        }
-        let older = blocks(BLOCKS_VERSION_RULES_1 - 3);
-        let found = update_by(steps, StoreFile::Blocks, &older, NETWORK).unwrap();
-        assert_eq!((found, row(&older)), (Layout::Earlier(BLOCKS_VERSION_RULES_1 - 3), b"old".to_vec()));
-    }
-
-    #[test]
-    fn a_step_that_fails_leaves_the_earlier_version() {
-        let steps: &Steps = &[(StoreFile::Blocks, BLOCKS_VERSION_RULES_1 - 1, |transaction| {
-            append(transaction, b'1')?;
-            Err(redb::Error::Corrupted("half way".to_owned()))
-        })];
-        let database = blocks(BLOCKS_VERSION_RULES_1 - 1);
-        let error = update_by(steps, StoreFile::Blocks, &database, NETWORK).unwrap_err();
-        assert!(error.to_string().contains("half way"), "{error}");
-        assert_eq!(row(&database), b"old");
-        assert_eq!(network_of(StoreFile::Blocks, &database).unwrap(), Some((BLOCKS_VERSION_RULES_1 - 1, NETWORK)));
+    fn a_file_of_an_earlier_version_is_recognized() {
+        let version = BLOCKS_VERSION_RULES_1 - 1;
+        assert_eq!(layout_of(StoreFile::Blocks, &blocks(version), NETWORK).unwrap(), Layout::Earlier(version));
     }
 
     #[test]
     fn files_of_later_versions_and_other_networks_are_refused() {
-        let refused = |version, network| update(StoreFile::Blocks, &blocks(version), network).unwrap_err();
+        let refused = |version, network| layout_of(StoreFile::Blocks, &blocks(version), network).unwrap_err();
         let error = refused(BLOCKS_VERSION + 1, NETWORK);
         assert!(matches!(error, StoreError::OtherVersion { found, .. } if found == BLOCKS_VERSION + 1), "{error}");
         let other = GenesisHash([8; 32]);

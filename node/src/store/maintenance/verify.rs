@@ -6,7 +6,7 @@ use super::ledger_check::{check_indexes, check_ledger};
 use crate::store::blocks::folder::segment_files;
 use crate::store::blocks::{BlockFiles, BlockStore, damage};
 use crate::store::database::DatabaseFile;
-use crate::store::database::schema::{Layout, can_update, layout_of};
+use crate::store::database::schema::{Layout, layout_of};
 use crate::store::journal::{JournalHead, Owner};
 use crate::store::ledger::base::Base;
 use crate::store::ledger::overlay::Overlay;
@@ -149,9 +149,7 @@ impl Check<'_> {
         match self.found.report.take(layout_of(file, &database, self.genesis.hash()))? {
             Layout::Current => return Some(database),
             Layout::None => self.found.report.note(file, "empty; the next start fills it"),
-            Layout::Earlier(version)
-                if can_update(file, version) || (file == StoreFile::Ledger && self.maintenance.has_first_block()) =>
-            {
+            Layout::Earlier(version) if file == StoreFile::Ledger && self.maintenance.has_first_block() => {
                 self.found.report.note(file, format!("layout version {version}; the next start brings it up to date"));
             }
             Layout::Earlier(version) => self.found.report.faults.push(file.other_version(version)),

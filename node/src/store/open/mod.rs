@@ -254,7 +254,7 @@ impl Files {
         let Self { mut journal, owner, configured, blocks, folder, ledger: mut database, lock } = self;
         let dir = lock.as_deref().map(DirectoryLock::dir);
         let network = genesis.hash();
-        let layout = schema::update(StoreFile::Ledger, &database, network)?;
+        let layout = schema::layout_of(StoreFile::Ledger, &database, network)?;
         let is_new_ledger = layout != Layout::Current;
         if !is_new_ledger && schema::layout_of(StoreFile::Blocks, &blocks, network)? == Layout::None {
             let base = Base::of(&database)?;
