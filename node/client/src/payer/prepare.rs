@@ -34,7 +34,7 @@ impl Wallet {
     /// after a node knows it.
     pub(super) async fn prepare(&self, run: &mut Run<'_>, mut open: Open<'_>) -> Result<Step, Error> {
         let order = run.order;
-        let key = run.order.key();
+        let key = order.key();
         if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
             return Ok(Step::Wait(Error::Busy));
         }

@@ -107,7 +107,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
     pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Pass, Error> {
         let chain = self.chain;
-        let host = self.chain.host();
+        let host = chain.host();
         let own = OwnerSet::of(owners);
         self.cover(owners, &own).await?;
         let mut listing = self.list_new(owners, is_thorough).await?;

@@ -417,8 +417,7 @@ impl JournalFile {
     ) -> Result<(), StoreError> {
         let started = Instant::now();
         if let Some((_, suspension)) = self.ahead.take() {
-            // The history is ahead of the blocks, and the caller did not take its records with `take_ahead`. So the
-            // engine does not know these votes, and has disabled signing. Reset the log to match (D-16).
+            // The history is ahead of the blocks. The caller has ignored its votes and disabled signing, so drop them.
             self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
             let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
             self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;
