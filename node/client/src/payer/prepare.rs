@@ -185,7 +185,7 @@ impl Wallet {
 fn refuse_doubt(order: &Order, key: &str, open: &Open<'_>) -> Result<(), Error> {
     for record in open.records.iter().filter(|record| !record.is_running() && !record.live().is_empty()) {
         let has_same_id = order.id.is_some() && record.facts.id == order.id;
-        // Two ids tell two equal payments apart, but a request is paid once.
+        // Equal orders with different ids are separate payments, unless they pay a request, which is paid only once.
         let is_told_apart = order.id.is_some() && record.facts.id.is_some() && order.kind != Kind::Once;
         if !has_same_id && (order.again || is_told_apart || !record.may_be_repeated_by(order, key)) {
             continue;

@@ -379,7 +379,8 @@ fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(
     if !is_lost || !folder.exists() || !segment_files(dir)?.is_empty() {
         return Ok(());
     }
-    // Above the checkpoint, a repair lists only the first lost block.
+    // `timed db repair` accepts the loss by listing blocks as damaged. Above the checkpoint it lists only the first
+    // lost block, so look for that one, or for the checkpoint's block if that is lost too.
     let has_checkpoint = checkpoint.0 == 0 || files.has_place(checkpoint);
     let listed = if has_checkpoint { files.written(checkpoint)?.last.next() } else { checkpoint };
     if damage::load(dir).range_with(listed).is_none() {
