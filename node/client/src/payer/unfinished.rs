@@ -113,7 +113,7 @@ impl Chain {
         }
         self.refuse_slashed(&transaction.body.outputs).await?;
         observer.sending(transaction);
-        // The signer has seen the fee.
+        // Allow the transaction's own fee, however high: the signer has seen and accepted it.
         self.settle(transaction, only, transaction.body.fee(), wait).await
     }
 }
@@ -130,7 +130,9 @@ impl Wallet {
         for record in &mut open.records {
             let is_in_doubt = record.is_idle() && !record.facts.reported && record.facts.proof.is_none();
             let paid = if is_in_doubt { self.chain.winner(record.live()).await } else { None };
-            if let Some(paid) = paid.as_ref().filter(|_| !is_removed(Safeguard::FinalId)) {
+            if let Some(paid) = &paid
+                && !is_removed(Safeguard::FinalId)
+            {
                 self.journal.prove(record, paid).await?;
             }
             all.extend(Unfinished::of(record).map(|payment| match paid {
@@ -179,7 +181,8 @@ impl Wallet {
         }
         let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
         let mut spender = None;
-        // The first coin may be free although another one of the last attempt is spent.
+        // Cancel the newest attempt first. If another payment has spent one of its coins, older attempts may still be
+        // valid, so go on until all of them are ruled out.
         for attempt in attempts.iter().rev() {
             let cancellation = self.signed(&self.cancellation(attempt, fee_rate).await?, None).await?;
             let own = std::slice::from_ref(&cancellation);
@@ -201,7 +204,7 @@ impl Wallet {
             }
         }
         let mut open = self.journal.lock().await?;
-        // A retry may have begun meanwhile.
+        // The journal was unlocked meanwhile. Keep the record if a retry has added an attempt that was not cancelled.
         let is_over = |record: &Record| record.live().iter().all(|live| attempts.contains(live));
         if let Some(record) = open.take(|record| record.is_idle() && record.has(txid) && is_over(record)) {
             self.journal.remove(record).await?;

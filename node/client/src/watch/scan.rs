@@ -107,7 +107,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
     /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
     pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Pass, Error> {
         let chain = self.chain;
-        let host = self.chain.host();
+        let host = chain.host();
         let own = OwnerSet::of(owners);
         self.cover(owners, &own).await?;
         let mut listing = self.list_new(owners, is_thorough).await?;
@@ -153,7 +153,9 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
         if addresses == owners.len() {
             return Ok(());
         }
-        if let Some(new) = owners.get(addresses..).filter(|_| addresses > 0) {
+        if addresses > 0
+            && let Some(new) = owners.get(addresses..)
+        {
             let listing = match self.list(new, start, None).await {
                 Err(Error::MissingBlocks { below, .. }) if below <= self.progress.from => {
                     let count = new.len();
@@ -235,7 +237,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
                 txid,
                 address,
                 amount: *amount,
-                reference: String::from_utf8(body.memo.clone()).ok().filter(|_| !body.signers.is_empty()),
+                reference: if body.signers.is_empty() { None } else { String::from_utf8(body.memo.clone()).ok() },
                 memo: hex::encode(&body.memo),
                 payers: payers(body).iter().map(|payer| chain.address(payer)).collect(),
                 height,

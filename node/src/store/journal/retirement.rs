@@ -57,7 +57,10 @@ impl OldHistory {
 
     /// Returns the height of the last block that the validator is known to have had.
     pub(crate) fn tip(&self) -> Height {
-        let voted = self.head.voted.filter(|_| !self.head.is_retired).unwrap_or_default();
+        if self.head.is_retired {
+            return self.tip;
+        }
+        let voted = self.head.voted.unwrap_or_default();
         self.tip.max(Height(voted.height.0.saturating_sub(1)))
     }
 
@@ -96,7 +99,7 @@ impl OldHistory {
             std::fs::remove_file(&part).map_err(failed)?;
         }
         create_file(&part, at.key, None)?;
-        // Bind it before it gets its name, so that it can never sign on the old network.
+        // Bind the new history to the new network before the rename, or a crash could let it sign on the old one.
         open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
         drop(journal); // Windows cannot replace an open file
         let old = link_target(&at.current().path);

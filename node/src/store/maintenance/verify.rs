@@ -6,7 +6,7 @@ use super::ledger_check::{check_indexes, check_ledger};
 use crate::store::blocks::folder::segment_files;
 use crate::store::blocks::{BlockFiles, BlockStore, damage};
 use crate::store::database::DatabaseFile;
-use crate::store::database::schema::{Layout, can_update, layout_of};
+use crate::store::database::schema::{Layout, layout_of};
 use crate::store::journal::{JournalHead, Owner};
 use crate::store::ledger::base::Base;
 use crate::store::ledger::overlay::Overlay;
@@ -149,9 +149,7 @@ impl Check<'_> {
         match self.found.report.take(layout_of(file, &database, self.genesis.hash()))? {
             Layout::Current => return Some(database),
             Layout::None => self.found.report.note(file, "empty; the next start fills it"),
-            Layout::Earlier(version)
-                if can_update(file, version) || (file == StoreFile::Ledger && self.maintenance.has_first_block()) =>
-            {
+            Layout::Earlier(version) if file == StoreFile::Ledger && self.maintenance.has_first_block() => {
                 self.found.report.note(file, format!("layout version {version}; the next start brings it up to date"));
             }
             Layout::Earlier(version) => self.found.report.faults.push(file.other_version(version)),
@@ -170,7 +168,7 @@ impl Check<'_> {
         let files = BlockFiles::in_directory(blocks, self.maintenance.lock.dir(), self.genesis.hash())?;
         let mut sets = KnownSets::default();
         let Some((base, database)) = ledger else {
-            // Without a ledger, all blocks between the first and the last stored one are expected.
+            // Only the ledger says which blocks are kept. Without it, expect all from the first stored one to the last.
             let first = files.first_from(Height(1))?.unwrap_or(Height(1));
             let tip = files.last_named()?.unwrap_or_default();
             if is_ledger_absent && first > Height(1) {
@@ -227,9 +225,10 @@ impl Check<'_> {
                 }
                 Err(error) => return Err(error),
             };
-            // The transactions of a snapshot's block are not indexed (D-20).
+            // A block without a stored parent may be that of a snapshot, whose transactions are not indexed (D-20).
             let is_indexed = height == Height(1) || blocks.has(Height(height.0 - 1));
-            if let Some(indexes) = ledger.as_ref().filter(|_| is_indexed)
+            if is_indexed
+                && let Some(indexes) = &ledger
                 && height <= indexes.tip()
                 && self.found.report.take(check_indexes(indexes, &block)).is_none()
             {
