@@ -60,6 +60,10 @@ mod payroll;
 mod platform;
 #[cfg(not(target_family = "wasm"))]
 mod system;
+// Public only for `timed`.
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod threads;
 
 // JavaScript as host.
 #[cfg(target_family = "wasm")]

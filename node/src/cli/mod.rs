@@ -38,7 +38,8 @@ use output::Output;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::process::ExitCode;
 use std::time::Duration;
-use timecoin_client::cli::{completions, output, program, threads};
+use timecoin_client::cli::{completions, output, program};
+use timecoin_client::threads;
 use tokio::runtime::{Builder, Runtime};
 
 /// Maximum number of threads of a server's main runtime. A node's busy tasks have runtimes of their own.

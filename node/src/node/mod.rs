@@ -172,7 +172,7 @@ pub enum StartError {
         hours_max: u64,
     },
     /// A thread could not be spawned.
-    #[error("cannot start a thread: {0}; {remedy}", remedy = timecoin_client::cli::threads::REMEDY)]
+    #[error("cannot start a thread: {0}; {remedy}", remedy = timecoin_client::threads::REMEDY)]
     Thread(std::io::Error),
     /// The network layer could not be set up.
     #[error("the network cannot be set up: {0}")]

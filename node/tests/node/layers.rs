@@ -36,7 +36,8 @@ fn no_module_uses_one_of_a_later_layer() {
                 let lines = source.lines().take_while(|line| !line.ends_with("mod tests {"));
                 let code: String = lines.filter(|line| !line.trim().starts_with("//")).collect();
                 let uses_wallet_cli = names_after(&code, "timecoin_client::").any(|name| name == "cli");
-                assert!(module != "store" || !uses_wallet_cli, "{} uses the wallet's command line", file.display());
+                let is_below_cli = order[place + 1..].contains(&"cli");
+                assert!(!(is_below_cli && uses_wallet_cli), "{} uses the wallet's command line", file.display());
                 for name in names_after(&code, prefix).chain(names_after(&code, &"super::".repeat(depth))) {
                     assert!(!order[place + 1..].contains(&name), "{} uses {name}", file.display());
                 }

@@ -31,9 +31,6 @@ mod stop_list;
 mod succession;
 mod summary;
 mod terminal;
-// Public only for `timed`.
-#[doc(hidden)]
-pub mod threads;
 mod tries;
 mod unfinished;
 mod voucher;
@@ -43,6 +40,10 @@ mod watch;
 // For the commands of `timed`.
 #[doc(hidden)]
 pub use {receipt::qr_code, terminal::agrees};
+
+// Released under this path.
+#[doc(hidden)]
+pub use crate::threads;
 
 use crate::Error;
 use crate::text::{clean_path, clean_text};

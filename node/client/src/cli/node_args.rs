@@ -57,7 +57,7 @@ impl NodeArgs {
     /// Returns a client for calls that may block for up to `wait`.
     pub fn waiting_client(&self, wait: Duration, output: Output) -> Result<Client, Error> {
         // Requests and files have a thread each.
-        super::threads::check(2).map_err(Error::io("start", "time-cli"))?;
+        crate::threads::check(2).map_err(Error::io("start", "time-cli"))?;
         // A password or a path may contain commas too.
         let list = self.rpc.iter().map(|urls| clean_text(urls)).collect::<Vec<_>>().join(" ");
         let list = list.replace(", ", " ").replace(",http", " http").replace(",ws", " ws");

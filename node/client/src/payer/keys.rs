@@ -163,18 +163,18 @@ impl Keyring {
             let asked = txids(draft);
             signer.sign(draft).await?;
             if txids(draft) != asked {
-                return Err(Error::input("the signer changed the payment; nothing was sent"));
+                return Err(Error::input("the signer changed the payment, so it was not sent"));
             }
         }
         if let Some(shortfall) = draft.shortfall() {
             return Err(Error::input(format!(
-                "the group's payment has {shortfall}; nothing was sent. Write it into a file with --unsigned FILE"
+                "the group's payment has {shortfall}, so it was not sent. Write it into a file with --unsigned FILE"
             )));
         }
         match draft.missing().first() {
             None => Ok(()),
             Some(key) => {
-                Err(Error::input(format!("the payment lacks the signature of the key {key}; nothing was sent")))
+                Err(Error::input(format!("the payment lacks the signature of the key {key}, so it was not sent")))
             }
         }
     }
