@@ -104,7 +104,7 @@ impl MerklePath {
             let has_sibling = (at ^ 1) < width;
             if has_sibling {
                 let sibling = siblings.next()?;
-                hash = if at % 2 == 0 { node(&hash, &sibling.0) } else { node(&sibling.0, &hash) };
+                hash = if at.is_multiple_of(2) { node(&hash, &sibling.0) } else { node(&sibling.0, &hash) };
             }
             at /= 2;
             width = width.div_ceil(2);
