@@ -92,7 +92,8 @@ impl EffectHandler {
         let mut bundles = Vec::new();
         let mut for_peers = Vec::new();
         let mut answers = Vec::new();
-        // Most effects are events, which are handled last. Leaving them in `effects` spares a copy.
+        // Take out all effects but events. Events are the majority and are handled last, so they stay in `effects`,
+        // which spares copying them.
         for effect in effects.extract_if(.., |effect| !matches!(effect, Effect::Event(_))) {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),
@@ -160,8 +161,9 @@ impl EffectHandler {
         let Some(uplink_since) = swarm.position.load().uplinks.iter().map(|(_, since)| *since).max() else { return };
         let due = self.rebroadcast.stranded.due(now, uplink_since, &self.view.pool);
         if !due.is_empty() {
-            // The second argument only makes the message unique. A rebroadcast at the same time may have packed the
-            // same payments with `now`, and gossip would drop an identical message as a duplicate (N-12).
+            // `pack` puts its second argument into the message only to make it unique, since gossipsub drops a message
+            // that it has seen before (N-12). The regular rebroadcast passes `now` and may have just packed the same
+            // payments, so pass a different number.
             lock(&swarm.resent).extend(pack(&due, now.0.wrapping_add(1)));
             swarm.peer_control.wake();
         }

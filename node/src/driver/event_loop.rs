@@ -59,7 +59,8 @@ pub(crate) struct EventLoop<'a> {
 impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, handler: &EffectHandler, clock: Clock) -> Self {
         Self {
-            // `Summary::update` takes a new `Arc` of peer heights as a change, so the first turn publishes a summary.
+            // The first turn must publish a summary. It will, because this placeholder for the peers' heights is a
+            // different `Arc` from the real one, and `Summary::update` takes that as a change.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,
@@ -237,8 +238,8 @@ impl<'a> EventLoop<'a> {
     /// Notes what an input shows about the queue, the heights of peers and the votes of validators.
     fn observe(&mut self, input: &Input) {
         let height = self.decider.engine.chain_state().height;
-        // Readers see the highest height at which each validator has voted. Cap it at our next block, or one vote for a
-        // far height would make its validator look active at all heights up to that.
+        // We record the highest height at which each validator has voted, to show whether it is active. Cap it at our
+        // next block, or one vote for a far future height would make it look active all the way up to that height.
         let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
         match input {
             Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Processed(GossipId(tag.0))),

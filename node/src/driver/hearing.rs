@@ -159,8 +159,9 @@ impl GapDetector {
         let weight = self.directory.connected_weight(&state.validators, &position.frozen);
         let has_weak_quorum = state.validators.has_honest(weight);
         let had_weak_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum);
-        // If the connected validators have just fallen to a third of the weight or less, the remaining ones may be cut
-        // off together with this node. So they stop counting as sources, unless they report their breaks (a feed).
+        // Every final payment has a vote from any group with over a third of the weight (a weak quorum). If the
+        // connected validators have just ceased to be one, those that remain may be cut off together with this node.
+        // Their own votes then no longer prove that we have missed nothing, so they are dropped as sources below.
         let has_lost_quorum = had_weak_quorum && !has_weak_quorum;
         let retired = position.retired_feed.map(Source::Feed);
         if self.sources.iter().any(|((_, source), since)| Some(*source) == retired && *since <= now) {
@@ -180,9 +181,10 @@ impl GapDetector {
         // may arrive after their block, or be dropped as duplicates because a status response brought them first.
         self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
         let present = self.present_sources(state, &position);
-        // A connection can be dead for a while before that is noticed. If a new source counted at once, it would hide
-        // the votes lost in that time, so it must first overlap with the old ones. It need not if a gap is reported for
-        // that time anyway, or if it takes over from sources that the node no longer needs.
+        // A dead connection is noticed only after some seconds. If a new source counted at once, it would hide the
+        // votes lost between an old source's death and its own arrival, so it counts only after `SOURCE_OVERLAP_MS`.
+        // The wait is skipped if we report missed votes anyway, if a weak quorum has just become connected, or if a
+        // source that still works has ceased to count.
         let is_handover =
             (has_weak_quorum && !had_weak_quorum) || self.sources.keys().any(|old| !present.contains(old));
         let counts_at_once = has_gap || !is_unbroken || is_handover;
@@ -197,7 +199,8 @@ impl GapDetector {
         let nodes =
             weighted.filter_map(|member| Some((self.directory.node_of(&member.key)?, Source::Validator(member.key))));
         // Unless the connected validators have over a third of the weight, a payment can become final without any vote
-        // of theirs. They then count only through their feeds, except for old releases, which have none.
+        // of theirs. Such a validator is then a source only if it relays the votes of others to us (`Source::Feed`).
+        // Validators of earlier releases cannot tell us whether they do, are not in `feeds`, and always count.
         let mut sources: Vec<_> =
             nodes.filter(|(peer, _)| self.has_weak_quorum || !position.feeds.contains_key(peer)).collect();
         if sources.is_empty() {
@@ -216,7 +219,7 @@ impl GapDetector {
         let view = self.directory.view();
         // Use the absolute difference: a block dated far ahead is not recent, but shows that our clock is behind.
         let tip_age_ms = date().millis().abs_diff(state.time_ms);
-        // Peers may lie about their heights, so with a recent block this node is not behind, whatever they claim.
+        // Peers may lie about their heights. So if our last block is recent, ignore their claims that we are behind.
         let is_tip_new = state.height.0 > 0 && tip_age_ms <= view.new_block_age_ms_max().max(BEHIND_MS_MAX);
         if !is_tip_new && !peer_heights.is_caught_up(state.height, false) {
             Some(GapCause::Behind)

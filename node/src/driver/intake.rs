@@ -122,8 +122,9 @@ impl Intake {
         if bytes > if is_of_payments { budget } else { LONE_BYTES_MAX } {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
-        // Subscribers get a vote from us only once it is verified, so it must not queue behind the driver's work.
-        // `hand_over` succeeds only if the driver is idle; otherwise the verifier threads take the message (N-36).
+        // If peers rely on us to relay votes, they get each one only after we have verified it, so it must not wait in
+        // the driver's queue. `hand_over` gives it to the driver only if the driver is idle. Otherwise the verifier
+        // threads take it (N-36).
         let is_relayed = lane == Lane::Urgent && self.view.relay_needs.has_takers();
         let input = DriverInput::Job(Box::new(job));
         let queued = if is_relayed {

@@ -121,7 +121,8 @@ impl MissedBlocks {
         let date_ms = crate::clock::date().millis().saturating_sub_signed(view.clock_ahead_ms.load(Ordering::Relaxed));
         let block_ms = block.block.header.time_ms;
         let age_ms = date_ms.saturating_sub(block_ms);
-        // Asking the system for the thread's waits takes time, so skip that for the many blocks of an initial sync.
+        // Asking the OS how long this thread has waited for a processor takes time. So skip it for the many old blocks
+        // that a node fetches to catch up after its start.
         if block_ms >= view.started_at.millis() || age_ms < BEHIND_MS_MIN {
             self.count_waits(view);
         }
@@ -171,8 +172,9 @@ impl MissedBlocks {
         let Period { begin, blocks, missed, first_age_ms, last_age_ms, was_behind } = *period;
         let interval = Duration::from_millis(view.genesis.params.block_interval_ms);
         let cause = (missed * MISSED_BLOCKS_DIVISOR >= blocks).then(|| Cause::between(&begin, end, interval));
-        // If the node was behind, warn only if it is not gaining on the chain and its machine is slow. Catching up
-        // keeps even a good disk and processor busy, and other checks report a lost connection.
+        // A node that was behind misses blocks even on a good machine: catching up keeps its disk and processor busy,
+        // or it had lost its connection, which other checks report. So warn about such a period only if the disk or
+        // processor is slow and the node is not catching up, that is, blocks arrive no less late than at its start.
         let is_slow_machine = matches!(cause, Some(Cause::Disk { .. } | Cause::Processor { .. }));
         if was_behind && (last_age_ms < first_age_ms || !is_slow_machine) {
             return;

@@ -40,8 +40,8 @@ impl Pace {
         if now < self.since.plus_ms(TURN_LOAD_WINDOW_MS) {
             return;
         }
-        // `gap` is the mean time between payments. A shorter pause would add delay without batching anything. Only
-        // admitted payments count, so invalid ones cannot make a quiet node pause.
+        // `gap` is the mean time between payments. A pause shorter than `gap` would add delay without collecting a
+        // second payment. Only admitted payments are counted, so invalid ones cannot make a quiet node pause.
         let gap = Duration::from_micros(now.micros_since(self.since)).checked_div(self.payments);
         let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
         let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };

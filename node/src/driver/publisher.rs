@@ -92,8 +92,9 @@ impl Publisher {
 
     pub fn write(&mut self, writer: &mut Writer, pending: PendingTurns<Note>) -> Result<(), DriverError> {
         if pending.has_blocks() {
-            // A backup copied over a live file is noticed by the file's progress going back, which a new write would
-            // hide. So check the files before the write, and again right after it to record the new progress.
+            // If an operator copies a backup over a live file, we notice because the file's last commit or block is
+            // older than at the previous check. Writing new blocks would hide that. So check before the write, and
+            // schedule another check right after it, which records the files' new state.
             self.check_files(writer)?;
             self.files_due = Instant::now();
         }
@@ -132,8 +133,9 @@ impl Publisher {
                 return Err(DriverError::Fork(*fork));
             }
         }
-        // During a gap, this node may have missed votes, and readers must not take its answers as current. So show the
-        // start of a gap before these turns' changes, and its end only after the payments that it had hidden (P-10).
+        // While this node may be missing votes (a gap), it must not tell clients that its answers are current (P-10).
+        // So publish the start of a gap before any other change, and publish its end last, when the payments that the
+        // node had missed are visible.
         let (gap, last_hearing) = hearings(&notes);
         gap.into_iter().for_each(|gap| view.show_hearing(gap));
         let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));

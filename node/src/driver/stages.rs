@@ -163,8 +163,9 @@ impl Decider {
     pub fn compaction<N>(&mut self) -> PendingTurns<N> {
         self.compacted_at = self.engine.chain_state().height.0;
         self.log_growth.store(0, Ordering::Relaxed);
-        // If the journal is newer than the stored blocks, as after restoring old data, the engine has not replayed it
-        // yet. Replacing it with the engine's records would erase votes that this validator has signed (D-16).
+        // After old data was restored, the journal can be ahead of the stored blocks. The engine replays it only once
+        // the chain has caught up (`awaited_tip`). Until then the engine lacks the votes that this validator has
+        // signed, so do not compact: replacing the journal with the engine's records would erase them (D-16).
         let live = self.engine.awaited_tip().is_none().then(|| self.engine.live_records());
         PendingTurns { turn: Turn::default(), blocks: Vec::new(), live, notes: Vec::new() }
     }

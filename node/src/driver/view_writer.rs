@@ -117,8 +117,9 @@ impl ViewWriter {
     fn arrival(&self, state: &ChainState, peer_heights: &PeerHeights) -> Arrival {
         let at = Instant::now();
         let signers = &state.signers.validators;
-        // A validator that is a quorum by itself may have no peers whose heights could date the block. But no block is
-        // decided without it, so unless peers had the block already, it was made just now.
+        // We normally know that a block is new because our peers did not have it a moment ago. A validator that is a
+        // quorum by itself may have no peers. But no block is decided without it, so unless peers have this block
+        // already, it was made just now.
         let is_own = is_own_quorum(signers, self.view.validator) && peer_heights.height() < Some(state.height);
         Arrival { at, made_after: if is_own { Some(at) } else { peer_heights.none_ahead_at() }, is_since_start: true }
     }
@@ -172,8 +173,9 @@ impl ViewWriter {
     pub(super) fn tell_soon(&mut self, now: Time, event: Event) {
         match event {
             Event::Status { txid, status, at } => {
-                // The statuses from a large block are applied in portions, so that they do not delay new payments. Some
-                // cannot wait: a payment that is in the ledger must not still show as undecided or as evicted (P-9).
+                // A large block changes the status of very many payments. `settled` queues those changes and applies
+                // them in portions, so that they do not delay new payments. A change skips the queue if readers would
+                // otherwise see a payment that is in the ledger as undecided or as evicted (P-9).
                 let is_urgent = match status {
                     Status::Final(Path::Block(_)) if self.view.pool.contains_key(&txid) => true,
                     Status::Final(Path::Block(_)) | Status::Committed(_) => self.view.outcomes.contains_key(&txid),
@@ -236,7 +238,9 @@ impl ViewWriter {
         let genesis = &self.view.genesis;
         let is_stale = self.view.tip_age().millis() > tip_age_ms_max(genesis.params.block_interval_ms);
         match (outlook.reason(), signing) {
-            // This validator waits for no peer, and will sign in a moment, so do not log "not enabled yet".
+            // After a start, a validator signs only once a quorum has told it what it signed before (D-18). This one
+            // has that quorum, or is one by itself, so it will sign in a moment and nothing needs logging. Only on a
+            // stale chain, except on a devnet, must it wait longer.
             _ if outlook.needs_no_answer() && (!is_stale || genesis.network == NetworkKind::Devnet) => {}
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")
@@ -299,8 +303,9 @@ impl ViewWriter {
     }
 
     fn apply(&mut self, (txid, status, at): Report) {
-        // A block can report a transaction as final and then as committed, even one that was never in the pool. No pool
-        // entry then carries the time and path of its finality to the second report, so `just_final` does.
+        // A block can report a transaction twice in a row: as final, and then as committed. The second report needs the
+        // time and cause of finality from the first. The pool entry normally keeps them, but the transaction may never
+        // have been in the pool, so `just_final` keeps them too.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
         let entry = self.view.pool.get_mut(&txid);
         let known = entry.as_ref().map(|entry| entry.outcome()).or(just_final);

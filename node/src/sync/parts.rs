@@ -101,8 +101,9 @@ impl<'a, T> Share<'a, T> {
     /// so we guess three times what has arrived. The outputs of a large genesis are all in one part.
     fn longest_part(&self, elapsed: Duration) -> Option<u8> {
         let (number, open) = self.open.iter().max_by_key(|(_, open)| open.received)?;
-        // Pieces in flight share the link, so they all arrive late. Request only as many as arrive well before the
-        // download times out. The pipeline's window cannot ensure that, since small parts make it expect small pieces.
+        // The pieces in flight share the link's bandwidth, so the more we request, the later each arrives. Request only
+        // as many as will arrive within half the download's timeout. `Pipeline` limits the requests in flight too, but
+        // it may have sized its window on the short pieces of small parts, and would allow too many full ones.
         let in_flight = open.next.saturating_sub(open.received);
         let piece_time = elapsed.checked_div(open.received)?;
         let ends_in_time =

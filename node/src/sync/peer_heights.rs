@@ -88,7 +88,8 @@ impl PeerHeights {
         if tip <= own && self.height() <= Some(own) {
             self.none_ahead_at = Some(now);
         } else if tip > own && is_first {
-            // A new peer is ahead of us. The earlier peers may all have been behind too, so forget that none was ahead.
+            // `none_ahead_at` is the last time at which we seemed to have the newest block. A new peer that is ahead
+            // shows that our earlier peers may all have been behind like us, so that time cannot be trusted.
             self.none_ahead_at = None;
         }
     }

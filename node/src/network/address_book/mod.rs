@@ -303,8 +303,8 @@ impl AddressBook {
         let backoff = *known.backoff.insert(PeerBackoff::refusal(known.short_stays, now, chance));
         known.next_dial = None;
         known.is_wanted = false;
-        // A bootstrap address without a peer id, such as a DNS name, may lead to other peers that have a free slot. So
-        // a node that lacks peers detaches it from this peer, and dials it anew.
+        // A bootstrap address without a peer id, such as a DNS name, may also lead to other nodes that are not full. So
+        // if we lack peers, stop treating it as this peer's address, and schedule a separate dial of it.
         let released = known.given.extract_if(.., |given| lacks_peers && given.is_anonymous).collect();
         self.schedule_names(released, 0, Some(backoff.soon));
     }
@@ -390,7 +390,8 @@ impl AddressBook {
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
-        // Keep the failure count, or an address whose peer is of another network would be redialled without backoff.
+        // Carry the address's failure count over to the peer. Otherwise, if the peer belongs to another network, each
+        // connection would reset the count, and we would redial the address without backoff.
         entry.failures = entry.failures.max(known.failures);
         known.given.into_iter().for_each(|given| entry.give(given));
     }

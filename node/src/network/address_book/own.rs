@@ -137,8 +137,9 @@ impl LocalAddresses {
         } else if let Some(range) = private_range(observed)
             && !ip(remote).is_some_and(is_public)
         {
-            // Both ends are private, so this node shares a private network with peers, and may dial addresses in it. A
-            // container engine's gateway makes public peers look private too, but those observe a public address.
+            // The peer has a private address and sees us at one, so we share a private network and may dial addresses
+            // in it. The peer's address alone would not prove that: behind a container engine's gateway, peers from the
+            // internet seem to have private addresses too. But such peers see us at a public address.
             self.ranges.insert(range);
             self.ranges.extend(ip(remote).and_then(private_range));
         }
@@ -242,8 +243,8 @@ impl LocalAddresses {
     /// Returns whether a newcomer believes a bootstrap address from the peer at `source` (N-44).
     pub(crate) fn believes_bootstrap(source: &Multiaddr, address: &Multiaddr) -> bool {
         let Some(peer) = split_peer(address.clone()).1 else { return false };
-        // A source that is given by a DNS name may be anywhere. So assume the public internet, where private addresses
-        // are believed only if the source is in the same range.
+        // If `source` is a DNS name, we cannot tell whether it is on a private network, so assume the public internet.
+        // A private `address` is then believed only if `source` is an IP address in the same private range.
         let newcomer = Self { is_on_internet: true, ..Self::new(&[], std::slice::from_ref(source)) };
         !newcomer.believed(peer, vec![address.clone()], Some(source)).is_empty()
     }

@@ -430,7 +430,7 @@ impl NetworkBehaviour for Behaviour {
                 self.report(Event::Listening(new.addr.clone()));
             }
             FromSwarm::ExpiredListenAddr(expired) => self.manager.book.own.expire(expired.addr),
-            // There is no sink while the node starts. The startup code then reports a failed listener itself.
+            // While the node starts, `sink` is not set yet, and the startup code reports a failed listener itself.
             FromSwarm::ListenerClosed(closed) if self.sink.is_some() => {
                 tracing::error!(reason = ?closed.reason, "no longer listening");
             }

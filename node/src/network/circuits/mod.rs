@@ -68,8 +68,8 @@ impl Circuits {
                 manager.book.own.circuits = self.reservations.circuits();
                 manager.publish_local_addresses();
             }
-            // Honest relays grant reservations for a year, so a renewal means that this one grants short ones. Each
-            // renewal can add to the swarm's list of our addresses, which the relay could so grow without bound.
+            // This is a renewal. Honest relays grant reservations for a year, so this relay grants short ones. Each
+            // renewal can add to the swarm's list of our addresses, so drop the relay before it can fill our memory.
             client::Event::ReservationReqAccepted { relay_peer_id, .. } => manager.drop_peer(relay_peer_id),
             _ => {}
         }

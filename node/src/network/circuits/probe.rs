@@ -32,7 +32,8 @@ impl Probes {
         let dial = self.prober.dial(peer, addresses);
         let probes = async move {
             let Some(mut connection) = dial.await else { return };
-            // The validator counts a probe only after its side of the handshake, so stay until it hangs up.
+            // The validator counts the probe only once it has finished its own side of the handshake, which may be
+            // after we have finished ours. So keep the connection open until the validator closes it.
             while poll_fn(|cx| connection.poll_inbound_unpin(cx)).await.is_ok() {}
         };
         let probe = async move {

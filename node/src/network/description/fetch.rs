@@ -85,7 +85,8 @@ pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, O
 async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
-    // A request that times out in libp2p is only sent again. `piece_time` and `whole_time` below end the fetch.
+    // libp2p's request timeout does not end the fetch, since we repeat a request that fails. The limits that do end it
+    // are `piece_time` and `whole_time` below.
     let config = Config::default().with_request_timeout(Duration::from_millis(DESCRIPTION_MS_MAX));
     let behaviour = Descriptions::new([(DESCRIPTION, ProtocolSupport::Outbound)], config);
     let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), transport::lazy_swarm_config());

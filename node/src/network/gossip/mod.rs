@@ -158,8 +158,9 @@ impl Gossip {
     fn forward_payments(&self, main: &mut Gossipsub, manager: &PeerManager, message: &Waiting) {
         let validators = manager.validators.load();
         let (_, from, _) = message;
-        // If the sender has sent the payments to all our peers itself, forwarding would only add duplicates. Check
-        // peers outside the mesh too, since gossipsub does not even advertise a message that we ignore.
+        // If the sender has itself sent the payments to all our peers, forwarding would only add duplicates, so tell
+        // gossipsub to ignore the message. It then does not announce the message by IHAVE either, which is why the
+        // check covers all peers and not only the mesh.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
         if is_delivered && !manager.needs_relays() {
             return report_verdict(main, message, Verdict::Ignore);
@@ -211,8 +212,9 @@ impl Gossip {
     fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
         let validators = manager.validators.load();
         let connected = validators.iter().filter(|peer| manager.peers.contains_key(peer));
-        // A node that needs relays is not connected to every validator, and so cannot tell whether the proposer sends
-        // its proposals to all peers directly. It must then forward them, as must a node with subscribers.
+        // Only some releases send their proposals straight to all peers. A node that needs relayed votes may not be
+        // connected to the proposer, and then cannot tell whether it does. So such a node forwards every proposal. So
+        // does a node that relays votes, since its subscribers may not be connected to the proposer.
         !manager.needs_relays()
             && manager.subscribers.count() == 0
             && validators.contains(from)
@@ -335,7 +337,8 @@ fn on_note(manager: &mut PeerManager, peer: PeerId, note: Note) {
 fn on_peer_event(manager: &mut PeerManager, event: &gossipsub::Event) {
     match event {
         gossipsub::Event::Subscribed { peer_id, .. } => manager.on_subscribed(*peer_id, Instant::now()),
-        // We add no penalty: the main gossipsub lowers a slow peer's score itself, and that for votes has no scores.
+        // A slow peer gets no penalty from us. The main gossipsub instance lowers its score by itself. The second
+        // instance, which carries the votes, keeps no scores, so there the peer only loses messages.
         gossipsub::Event::SlowPeer { peer_id, .. } => {
             tracing::debug!(peer = %peer_id, "a peer reads too slowly and loses gossip");
         }

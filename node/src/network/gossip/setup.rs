@@ -118,8 +118,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
             .history_gossip(1)
             .duplicate_cache_time(Duration::from_secs(1));
     } else {
-        // Each node keeps 6 to 12 peers in its mesh, and adds peers only below 6. So only networks of
-        // up to seven nodes are sure to be fully meshed; a hundred are two or three hops apart.
+        // A node keeps 6 to 12 peers in its mesh, and adds more only when it has fewer than 6. So a message is sure to
+        // reach everyone directly only in a network of up to seven nodes. Among a hundred it takes two or three hops.
         config.mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
         // Send IHAVE to six peers outside the mesh, instead of gossipsub's default of a quarter of all. With 256 peers,
         // the lists of ids would outweigh the messages. A node requests what it misses (N-13).
@@ -172,7 +172,8 @@ fn score(topics: &[TopicHash]) -> PeerScoreParams {
         app_specific_weight: 1.0,
         // Do not penalize peers that share an IP address, since all nodes of a test network often do.
         ip_colocation_factor_weight: 0.0,
-        // gossipsub penalizes advertised messages that are not delivered in time. Busy honest peers cause a few too.
+        // gossipsub penalizes a peer that announces a message by IHAVE and then does not deliver it in time. Honest
+        // peers do that now and then when they are busy, so tolerate some cases, and forget them quickly.
         behaviour_penalty_weight: -0.5,
         behaviour_penalty_threshold: 20.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(10)),

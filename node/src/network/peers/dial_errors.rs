@@ -18,7 +18,8 @@ pub(in crate::network) fn reasons(error: &DialError, listening: &[Multiaddr]) ->
             vec![(plain(address), format!("the node there has the peer id {obtained}"))]
         }
         DialError::LocalPeerId { address } => vec![(plain(address), "this node itself answers there".to_owned())],
-        // libp2p removes this node's own listening addresses from a dial, so having none left points to those.
+        // Before it dials, libp2p drops the addresses at which this node itself listens. If no address is left, the
+        // peer's must have been one of those. We cannot tell which, so report them all.
         DialError::NoAddresses => {
             listening.iter().map(|address| (address.clone(), "this node itself listens there".to_owned())).collect()
         }

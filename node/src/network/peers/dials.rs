@@ -82,7 +82,7 @@ impl PeerManager {
         };
         // libp2p has skipped this dial because the peer is connected or being dialled already. That is no failure.
         let waits = matches!(error, DialError::DialPeerConditionFalse(_));
-        // Nor is it a failure if a direct dial misses a peer that is connected through a relay; that is expected.
+        // If the peer is connected through a relay, our direct dials are expected to fail, so they do not count either.
         let is_relayed = peer.and_then(|peer| self.peers.get(&peer)).is_some_and(Peer::is_relayed);
         let Some(target) = target else { return };
         if waits || is_relayed || !self.is_active {

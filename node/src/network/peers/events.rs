@@ -22,8 +22,8 @@ impl PeerManager {
         }
         self.config.peer_rules.connected(id);
         match self.peers.get(&id) {
-            // A direct connection has arrived for a peer that we reach through a relay. Close both and start afresh:
-            // both sides redial, and the direct dial wins because circuits delay their handshake (N-39).
+            // A direct connection has arrived from a peer that is connected through a relay circuit. Close both. The
+            // two sides redial, and the direct dial wins, because a dial through a relay delays its handshake (N-39).
             Some(peer) if peer.is_relayed() && !endpoint.is_relayed() => self.actions.push_back(Action::Disconnect(id)),
             Some(_) => {}
             None => {
@@ -63,8 +63,9 @@ impl PeerManager {
         let feed = self.upstreams.feed_of(&id);
         if feed.is_some() && gone.role == Role::Validator && !gone.links.are_silent(now) {
             self.upstreams.retired_feed = feed;
-            // A validator that relayed to us has hung up cleanly, so no votes were lost. Publish that at once: if the
-            // driver noticed the missing peer first, it would report that votes may have been missed.
+            // This validator relayed votes to us and still answered pings, so it has hung up in good order, and no
+            // votes were lost before that. Tell the driver at once. If the driver saw first that the peer is gone, it
+            // would report that this node may have missed votes (P-10).
             self.publish_position(now);
         }
         self.upstreams.interrupt(&id);
@@ -106,13 +107,15 @@ impl PeerManager {
         peer.is_hidden = info.listen_addrs.is_empty() || self.extras.reserved.contains(&id);
         match &mut peer.slot {
             _ if peer.handshake >= Handshake::Requests => {}
-            // Restart the time limit of a peer without a slot: a distant one has spent much of it on the handshake.
+            // A peer without a slot may stay only briefly. Restart that time now that it has identified itself, since a
+            // peer with a slow link has spent much of it on the handshake.
             Slot::Temporary { until } => *until = now + VISIT,
             _ if peer.inbound => {}
             _ => {
                 self.seeking.searches.reset();
-                // This node lacks peers, and a dial was answered. On a halted chain no new peer helps, so back off
-                // before the next dials. The backoff is reset if the node turns out to have enough paths.
+                // Our dial has succeeded, but we had a working peer before and still got too few votes or no blocks.
+                // The chain may have halted, and then every node would keep dialling in vain. So back off before the
+                // next dials. `seek_paths` resets the backoff once we have enough peers and blocks arrive.
                 if is_fruitless {
                     self.seeking.answers.begin(now, self.rng.random());
                 }
@@ -150,8 +153,8 @@ impl PeerManager {
         for (id, peer) in &mut self.peers {
             if peer.becomes_ready(now) {
                 self.actions.push_back(Action::Report(Event::PeerReady(*id)));
-                // A validator gossips its address again when it gets its first peer, since the network may have missed
-                // it while we had none. It also does so for a peer of an old release, which relies on that gossip.
+                // A validator gossips its address again when it gets its first peer, since nobody could hear it while
+                // it had none. It also does so for a peer of an earlier release, which learns it only by gossip.
                 if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
                     self.extras.handles.greetings.need_gossip();
                 }

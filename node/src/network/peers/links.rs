@@ -88,8 +88,9 @@ impl Links {
         if self.0.iter().any(is_dead) {
             return Some(CloseConnection::All);
         }
-        // Connections made close together come from simultaneous dials, and one can go. If one is made much later and
-        // both work, a second node uses the same key, and must not displace the first (N-38).
+        // Two connections made at about the same time come from simultaneous dials, so one is closed below. If a
+        // working connection is joined by another much later, a second node is using the peer's key. Then close
+        // neither, so that the second node cannot displace the first (N-38).
         let has_overlapped = newest.since.saturating_duration_since(older.since) <= OVERLAP_MAX;
         if !has_overlapped || !is_long_ago(newest.since) {
             return None;

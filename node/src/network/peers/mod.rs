@@ -212,8 +212,9 @@ impl PeerManager {
     }
 
     fn choose_upstreams(&mut self, now: Instant) {
-        // A validator that is unresponsive or has no slot for us will deliver no votes, so relays are needed. Remember
-        // that for a while: the rest of the node asks for relays only a second after the connection has ended.
+        // A validator that is unresponsive or has no slot for us will deliver no votes, so we need other peers to relay
+        // them. Remember that for a few seconds after its connection ends, because the validator directory, which then
+        // asks for relays (`relay_needs`), takes up to a second to notice that it is gone.
         let is_doubtful = |peer: &Peer| peer.is_frozen(now) || peer.state.is_some_and(|state| state.is_full);
         self.doubted_at.take_if(|at| now >= *at + VISIT);
         if self.peers.values().any(|peer| peer.role == Role::Validator && is_doubtful(peer)) {

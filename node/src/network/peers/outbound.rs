@@ -72,9 +72,10 @@ impl PeerManager {
             self.seeking.lost.clear();
         }
         let is_urgent = lacks_peers && self.seeking.answers.is_over(now);
-        // Validators have too few slots for all followers. So in a large network, a well-connected follower counts only
-        // two of them as paths, and closes the others. A node with reserved peers keeps all: it may be a sentry, whose
-        // connections carry a hidden validator's circuits.
+        // Validators have too few slots for all the nodes that only follow the chain. So in a large network, a follower
+        // that gets votes and blocks keeps two of the validators that it has dialled, and closes the `spare` others. A
+        // node with reserved peers keeps them all: it may be the sentry of a hidden validator, whose connections to
+        // other validators run through ours.
         let spares_validators = is_content && self.is_distant() && self.extras.reserved.is_empty();
         let all_paths = || self.peers.values().filter(|peer| peer.is_path());
         let validators = all_paths().filter(|peer| peer.role == Role::Validator && !peer.inbound).count();
@@ -98,13 +99,13 @@ impl PeerManager {
         self.dial_anchors(is_urgent, now);
         self.search(paths < PEERS_WANTED, now);
 
-        // A peer that delivers no votes is closed at once if there are enough paths. Otherwise all validators may be
-        // down, and no other peer would be better, so replace only one per interval.
+        // If enough peers deliver votes, one that delivers none may be closed at once. If too few do, all validators
+        // may be down, and a new peer would be no better. So then replace only one peer per `PATIENT_INTERVAL`.
         let may_replace = paths >= PEERS_WANTED || (spare == 0 && self.seeking.replace_at <= Some(now));
         let has_source = self.extras.handles.reception.sources().is_some_and(|sources| !sources.relays.is_empty());
         let is_surplus = |id: &PeerId, peer: &Peer| match peer.hops {
             Some(_) if self.upstreams.contains(id) => false,
-            // Leave a validator only once an upstream reliably relays the votes, or some could be missed (P-10).
+            // Disconnect from a validator only once another peer reliably relays votes, or we could miss some (P-10).
             _ if peer.role == Role::Validator => has_source && spare > 0,
             _ if self.book.is_wanted(id) => false,
             Some(_) => paths > PEERS_WANTED,

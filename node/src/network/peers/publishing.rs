@@ -14,8 +14,9 @@ impl PeerManager {
         self.publish_peers();
         self.publish_bootstrap();
         self.extras.handles.proven_peers.store(Arc::new(self.book.proven()));
-        // Detect a second node with our network key. Peers send their subscriptions only on the first connection with a
-        // peer id, so most would send us none. Only outbound peers count, since an attacker could supply inbound ones.
+        // Detect a second node that uses our network key. gossipsub sends its subscriptions only on the first
+        // connection with a peer id, so peers that are connected to that node send us none. Suspect this if such mute
+        // peers outnumber the working ones. Count only outbound peers, since anyone can connect to us.
         let working = self.peers.values().filter(|peer| !peer.inbound && peer.takes_part_in_gossip()).count();
         self.extras.is_id_in_use.store(self.book.always_mute() > working, Ordering::Relaxed);
     }
@@ -31,7 +32,7 @@ impl PeerManager {
 
     pub(super) fn publish_position(&self, now: Instant) {
         let telling = self.peers.iter().filter(|(_, peer)| peer.handshake == Handshake::LinkState);
-        // An upstream of an earlier release sends no state, so assume that it relays votes to this node.
+        // A peer of an earlier release does not tell us whether it relays votes to us, so assume that it does.
         let may_serve = |id: PeerId| {
             self.peers.get(&id).is_some_and(|peer| peer.state.is_none_or(|it| it.feed.is_some() && it.hops.is_some()))
         };

@@ -42,7 +42,8 @@ impl Dispensability {
             is_unidentified: !peer.is_member() && !peer.is_younger_than(SUBSCRIBE_TIMEOUT_MS, now),
             penalty: peer.penalty,
             neighbours: crowd.saturating_sub(usize::from(peer.slot == Slot::Held)),
-            // Earlier releases do not report their paths. They dial every node that they hear of, so assume enough.
+            // A peer of an earlier release does not report how many other peers deliver votes to it. Such peers dial
+            // every node that they hear of, so assume that it has enough.
             other_paths: peer.state.map_or(PATHS_MIN, |state| state.other_paths.min(PATHS_MIN)),
             is_leaf: peer.proof == Proof::Missing,
         }
@@ -122,7 +123,8 @@ impl InboundSlots {
         let mut leaving = Vec::new();
         for (id, peer) in peers {
             match peer.slot {
-                // The peer is no stranger after all, as when a validator's announcement follows its connection.
+                // The peer has turned out to be entitled to a slot, for example because we have learned only after it
+                // connected that it is a validator's node.
                 Slot::Temporary { .. } if peer.role != Role::Stranger => peer.slot = Slot::Held,
                 Slot::Temporary { until } if until <= now => {
                     peer.slot = Slot::Closing;
@@ -146,7 +148,8 @@ impl InboundSlots {
             return false;
         }
         let crowds = crowds(holders(peers));
-        // Only identified peers compete for slots. `timed init` just fetches the genesis, and needs none.
+        // Only peers that have identified as nodes of this network compete for slots. That leaves out `timed init`,
+        // which connects only to fetch the genesis.
         let applicants = temporary_peers(peers).filter(|(_, peer)| peer.is_member() && peer.role == Role::Stranger);
         let best = applicants.map(|(id, peer)| (Dispensability::of(peer, &crowds, now), peer.connected, *id)).min();
         let visit = Slot::Temporary { until: now + VISIT };
@@ -155,7 +158,8 @@ impl InboundSlots {
             (Some((.., admitted)), _) if taken < self.capacity => assign(peers, &admitted, Slot::Held),
             (Some((mut newcomer, _, admitted)), Some((holder, evicted))) => {
                 let subnet_of = |id| peers.get(id).map(|peer| subnet(&peer.address));
-                // Judge the newcomer as after the swap: if the two share a subnet, it has one neighbour fewer.
+                // Peers are ranked by how many slot holders share their subnet. If the evicted peer is one of the
+                // newcomer's neighbours, do not count it, since it will be gone after the swap.
                 newcomer.neighbours =
                     newcomer.neighbours.saturating_sub(usize::from(subnet_of(&admitted) == subnet_of(&evicted)));
                 if newcomer >= holder {

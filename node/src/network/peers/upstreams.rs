@@ -163,7 +163,8 @@ impl Upstreams {
             let Some(peer) = peers.get_mut(&upstream.peer).filter(|peer| peer.is_lasting()) else { return false };
             let is_silent = own.now >= peer.delivered_at.max(upstream.since) + own.silence_timeout;
             if is_silent {
-                // The upstream's last votes may have decided one block. Only a second proves that it withheld votes.
+                // The peer may be silent only because the chain has halted. One block since its last votes proves
+                // nothing, since those votes may have decided it. A second block shows that it withheld votes.
                 peer.silence = Some(Silence { noticed: own.now, has_withheld: own.height > upstream.height + 1 });
                 peer.hops = peer.hops_at(own.now);
             }
@@ -184,9 +185,10 @@ impl Upstreams {
             None => lacks_route && self.is_choosy(peers, own),
             Some((best, _)) if best.faults < worst.faults => true,
             Some((best, new)) => {
-                // Replace a working upstream only if no votes can be missed: the other upstream must already be a
-                // reliable source, unless this one is none either. With subscribers, our route must not grow longer,
-                // which they would take as a break.
+                // Replace a working upstream only if we cannot miss votes by it: either the driver already trusts the
+                // other upstream to deliver them all, or it does not trust this one anyway. If we relay votes
+                // ourselves, our distance to the validators must not grow either, since our subscribers would take that
+                // as a sign of lost votes.
                 let is_covered = own.sources.contains(&other) || !own.sources.contains(&id);
                 let hops = |id| peers.get(&id).and_then(|peer| peer.hops).unwrap_or(HOPS_MAX);
                 let is_longer = hops(new).min(hops(other)) > hops(id) && !own.is_root;
@@ -218,8 +220,9 @@ impl Upstreams {
         for upstream in &mut self.list {
             let Some(peer) = peers.get(&upstream.peer) else { continue };
             let is_serving = peer.hops.is_some() && peer.state.is_some_and(|state| state.feed.is_some());
-            // Any peer can claim to relay, so a feed counts only once votes have arrived. A validator's word is enough,
-            // since no stranger can fake its identity, unless it has been silent before.
+            // Giving an upstream a `feed` number tells the driver that it can rely on it for all votes. Any peer can
+            // claim to relay, so wait until votes have arrived from it. A validator's claim is enough, since no
+            // stranger can fake its identity, unless it has recently failed to deliver.
             let is_proven =
                 peer.delivered_at > upstream.since || (peer.role == Role::Validator && peer.silence.is_none());
             if !is_serving {
@@ -249,8 +252,8 @@ impl Upstreams {
 
 /// Ranks a peer as the upstream beside `other`.
 fn rank(peer: &Peer, other: Option<&Peer>, own: &Situation<'_>) -> Rank {
-    // A peer of an earlier release does not say whether it is busy. It relays to every validator but to only 32
-    // followers, so a follower assumes that it is.
+    // A peer of an earlier release does not say whether it is busy. It relays votes to every validator but to only 32
+    // other nodes, so assume that it is busy unless we are a validator.
     let is_busy = peer.state.map_or(!own.is_validating, |state| state.offer == Offer::Busy);
     let other_subnet = other.and_then(|other| subnet(&other.address));
     Rank {

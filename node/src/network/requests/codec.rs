@@ -77,8 +77,9 @@ impl request_response::Codec for BytesCodec {
         let gains_time = || {
             let permit =
                 self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
-            // If the memory budget for incomplete responses refuses a step, stop extending the deadline for good.
-            // Otherwise a slow peer could hold a body in memory that no permit accounts for.
+            // Each chunk that arrives extends the deadline, if it gets a permit from the memory budget for incomplete
+            // responses. After one refusal, never extend it again. Otherwise a slow peer could make us hold, for a long
+            // time, chunks that the budget does not count.
             self.sent.take_if(|_| permit.is_none());
             permits.extend(permit);
             self.sent.is_some()

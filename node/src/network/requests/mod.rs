@@ -162,8 +162,8 @@ impl Requests {
                 let Sent { id, .. } = self.outbound.done(request_id)?;
                 Some(Event::RequestFailed { id, failure: failure(&error) })
             }
-            // An answer was sent or has failed, which frees the peer's budget for its next queued request. If a request
-            // failed before it was answered, `on_tick` removes it.
+            // An answer has been sent or has failed, so the peer's next queued request may start. A request that failed
+            // before we answered it needs no cleanup here, since `on_tick` removes it.
             Exchange::InboundFailure { peer, .. } | Exchange::ResponseSent { peer, .. } => {
                 self.next_in_backlog(manager, peer)
             }

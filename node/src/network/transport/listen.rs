@@ -25,7 +25,8 @@ pub(in crate::network) async fn listen(
     swarm: &mut Swarm<impl NetworkBehaviour>,
     addresses: &[Multiaddr],
 ) -> Result<Vec<Multiaddr>, NetworkError> {
-    // Test all ports before listening on any: a test bind of `::` also covers IPv4, and would hit our own listener.
+    // Test that all ports are free before listening on any. Binding `::` for the test also binds the IPv4 port, so it
+    // would fail if we were already listening there ourselves.
     check_free(addresses)?;
     let mut missing = HashMap::new();
     for address in addresses {

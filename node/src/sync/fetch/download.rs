@@ -148,8 +148,8 @@ impl Download {
                 return Ok(());
             }
             self.check_needed()?;
-            // Give up if no part is completed for long, since a dishonest peer could send pieces forever. Give up
-            // sooner if the download does not advance at all, or if peers have deleted this snapshot.
+            // A dishonest peer could send pieces of one part forever, so give up if no part is completed within
+            // `part_time`. Give up sooner if even the pieces stop coming, or if peers have deleted this snapshot.
             if missing != last_missing {
                 last_missing = missing;
                 last_part_at = Instant::now();
@@ -224,7 +224,9 @@ impl Download {
                     let _ = self.fetcher.commands.try_send(Command::Penalize(peer, Offence::InvalidAnswer));
                     return None;
                 }
-                // Storing failed, as on a full disk. An honest part may be that long, so the peer is not penalized.
+                // Storing failed, for example on a full disk. The peer may have filled the disk with an oversized part,
+                // but we cannot tell: honest parts can be huge too, and a part can be checked only when it is complete.
+                // So stop fetching from the peer, but do not penalize it.
                 Err(error) => {
                     tracing::warn!(target: LOG_TARGET, %peer, %error, "cannot store a peer's part of the snapshot");
                     return None;

@@ -111,8 +111,8 @@ impl Fetcher {
                 waiting_since = Instant::now();
                 view.catch_up.lacks_room.store(false, Ordering::Relaxed);
             }
-            // The full limit leaves time for a slow block request to finish. If all peers have said that they lack the
-            // block, no request is under way, so half is enough.
+            // Before resorting to a snapshot, wait `blockless_max`, which is longer than any block request takes. If
+            // all peers have said that they lack the block, there is no request to wait for, so half is enough.
             let time_limit = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
             let needs_snapshot = (is_new && view.is_far_behind()) || waiting_since.elapsed() >= time_limit;
             if !needs_snapshot {
