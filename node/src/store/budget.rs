@@ -48,8 +48,9 @@ impl Budget<'_> {
                 rows_bytes: published.overlay().base().block_rows_bytes(),
                 shortage_bytes: DISK_FREE_BYTES_WARNED.saturating_sub(free_bytes),
             };
-            // Index rows of pruned blocks count against the budget until they are swept, so sweep before pruning more.
-            // Skip that if the disk is too low to wait, or if it would delete the rows of blocks before a gap (D-28).
+            // Index rows of pruned blocks count against the budget until a sweep deletes them, so sweep before pruning
+            // more. Skip that if the disk is too full to wait, or if the stored chain has a gap: the sweep would also
+            // delete the rows of the blocks that are kept below the gap (D-28).
             let has_gap = blocks.kept().ranges().count() > 1;
             if usage.cut(self.bytes).is_some() && usage.shortage_bytes == 0 && !has_gap {
                 sweep_waiting(published, blocks.first(), stopped)?;
@@ -60,7 +61,8 @@ impl Budget<'_> {
             }
             let Some(cut) = usage.cut(self.bytes) else { break };
             let before = lowest();
-            // Blocks before a gap in the stored chain can only be pruned all at once, so never cut below the gap's end.
+            // If the stored chain has a gap, `prune` removes the blocks below it all at once or not at all (D-28). So
+            // raise the cut to the first block after the gap.
             prune(published, blocks, cut.max(blocks.first()).min(self.floor), genesis, stopped)?;
             if lowest() == before {
                 break;

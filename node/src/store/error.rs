@@ -371,7 +371,7 @@ impl StoreFile {
                 "use the program that wrote it, and keep the file: it protects the validator from signing twice"
             }
             Self::Journal => "use the program that wrote it, or run `timed db repair` to rebuild this file",
-            // An outdated ledger is refused only if the stored blocks cannot rebuild it, so it needs a new sync too.
+            // A start rebuilds an outdated ledger if it has all blocks. If it refuses one, only a new sync helps.
             Self::Blocks | Self::Ledger => {
                 "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
             }

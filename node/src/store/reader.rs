@@ -230,7 +230,8 @@ impl ChainReader {
         if self.known_from() <= Height(1) {
             return Ok(Some(0));
         }
-        // Times rise with the height (B-5), so all blocks dated after the first stored one are here and indexed.
+        // The first stored block may be a snapshot's, which is not indexed, but all later ones are. Block times rise
+        // with the height (B-5), so its time is the bound.
         StoreFile::Ledger.read(|| self.ledger().base().first_block_ms())
     }
 
@@ -423,7 +424,7 @@ impl ChainReader {
         limit: usize,
     ) -> Result<Vec<(Height, u32, Txid)>, StoreError> {
         let mut found = StoreFile::Ledger.read(|| self.ledger().transactions_of(owner, before, limit))?;
-        // Pruning leaves each owner's last pruned row in the index as a marker. Hide rows whose block is gone.
+        // Pruning keeps each owner's last pruned row in the index, to show that the list is incomplete. Hide such rows.
         found.retain(|(height, ..)| self.blocks.has(*height));
         Ok(found)
     }

@@ -146,8 +146,8 @@ pub(super) fn judge(
     chain: Option<StoredChain<'_>>,
 ) -> Result<Option<Stale>, StoreError> {
     let Some((tip, head)) = history.head.as_ref().and_then(|it| Some((it.tip, it.history()?))) else { return Ok(None) };
-    // Look for the real history at the paths of the last signature, and of the last start, which is all that earlier
-    // releases record.
+    // `history` may be a copy, so look for its original at the paths that the data directory has saved: the one used
+    // for the last signature, and the one used at the last start. Earlier releases save only the second.
     let roles = Vec::from_iter(site.iter().flat_map(|it| [noted_role(it.dir), Role::at_last_start(it.dir)]).flatten());
     if let Some(proof) = site.and_then(|site| roles.iter().find_map(|role| real_history(history, head, site, role))) {
         return Ok(Some(proof));
@@ -157,8 +157,9 @@ pub(super) fn judge(
     if head.doubt.is_some() || head.is_retired || history.provenance() == Some(Provenance::Vouched) {
         return Ok(None);
     }
-    // A note of a higher entry number proves that the key has signed more. But a history that replaced a lost one
-    // counts from the start again, so ignore notes while it cannot sign, and notes from below its tip.
+    // After each signature, the node saves the history's entry number in a separate file. A higher number there proves
+    // that the key has signed more. But a history that replaced a lost one numbers its entries from the start again, so
+    // ignore the saved numbers while it cannot sign, and those saved at a height below its tip.
     if let Some(site) = site
         && history.is_complete()
     {
@@ -214,7 +215,8 @@ fn has_later_precommit(
     StoredChain { blocks, ledger, .. }: StoredChain<'_>,
 ) -> Result<bool, StoreError> {
     let records: Vec<_> = history.records().cloned().collect();
-    // Signing was already suspended for signatures up to this time (D-15), so those prove nothing new.
+    // A suspension of signing (D-15) already allows for unrecorded signatures up to its time, so a precommit in a block
+    // up to that time does not make the history stale.
     let excused_ms = history.suspension().map_or(0, |suspension| suspension.after_ms);
     let epoch = |epoch| StoreFile::Ledger.read(|| ledger.epoch(epoch));
     let mut height = tip.next().max(blocks.first());
@@ -272,7 +274,9 @@ impl fmt::Display for Stale {
                         let (from, to) = (word(from), word(to));
                         write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
                     }
-                    // Advise moving the blocks too: if the history is parted from its blocks, neither node can sign.
+                    // This data directory is a copy. Moving only the vote history here would leave the original without
+                    // a history, and the copy without the blocks that the history has recorded. The validator could
+                    // then sign in neither place (D-16), so advise copying the blocks too.
                     RealData::Original { from, to } => {
                         let (from, to) = (word(from), word(to));
                         write!(

@@ -60,7 +60,9 @@ impl Held {
             Content::Segment { number, disk, last_block, modified } => {
                 let end = blocks.end_of(*number);
                 let date = self.open.file.metadata().and_then(|file| file.modified()).ok();
-                // Read the segment only if it has changed, so that a hung disk does not block each periodic check.
+                // The writer runs this check every second, so a read from a hung disk would keep even an idle node from
+                // answering its peers. So read the segment only if it has changed. The metadata of an open file
+                // normally comes from the kernel's memory, and needs no disk.
                 let has_changed = std::mem::replace(modified, date) != date || end != *last_block;
                 has_changed
                     && std::mem::replace(last_block, end.filter(|end| has_place(disk, *end)))

@@ -60,7 +60,8 @@ impl Fits {
     /// Fails if a payment fits, unless the order is to be paid `again`.
     fn check(self, again: bool, mut warn: impl FnMut(String)) -> Result<(), Error> {
         let all: Vec<String> = self.finals.iter().chain(&self.pending).map(Txid::to_string).collect();
-        // The error below names only one payment, and there is none with `again`. So list them all in a warning.
+        // The error below names only one payment, and with `again` no error is returned. So if a payment would go
+        // unmentioned, list them all in a warning.
         if all.len() > usize::from(!again) {
             warn(format!("equal payments by copies of this wallet: {}", all.join(", ")));
         }
@@ -120,7 +121,8 @@ impl Wallet {
         let open = self.journal.lock().await?;
         let search = Search { wallet: self, addresses, key: String::new(), open: &open, resumed: cancelled };
         let mut progress = search.progress().await;
-        // If the last search ran at a node that lacked old blocks, start over, so that the gap is reported again.
+        // A payment warns only once that its node lacks old blocks, and later searches resume after those blocks. This
+        // search must report missing blocks each time, so it starts over.
         if progress.lacks_below > 0 {
             progress = Progress { payments: progress.payments, ..Progress::default() };
         }
@@ -220,7 +222,8 @@ impl Search<'_> {
             let mut earlier = self.list(added, 0).await?;
             if let Err(lack) = chain.ensure_complete(&earlier, 0, 0).await {
                 progress.lacks_below = progress.lacks_below.max(earlier.first_block());
-                // Warn of missing blocks only for an address in use. Each new address adds an unused one to the search.
+                // Whenever the wallet hands out an address, one more unused one comes within the gap limit. Warning of
+                // missing blocks each time would be noise, so warn only if one of the added addresses is in use.
                 gap = gap.or((self.addresses > progress.addresses).then_some(lack));
             }
             next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
@@ -235,8 +238,8 @@ impl Search<'_> {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
         };
-        // This node may have older blocks than the one that the wallet's addresses were discovered at. Then a copy of
-        // the wallet may have paid from an address that is still unknown.
+        // The wallet may have discovered its addresses at a node with fewer old blocks than this one. In those blocks,
+        // a copy of the wallet may have paid from an address that is still unknown.
         let is_unsearched = shown_from(listing.view.info.first_block.0) < self.wallet.searched_from().await?;
         if is_unsearched && !is_removed(Safeguard::SearchAgain) {
             doubt.get_or_insert_with(|| Error::input("not all its addresses were searched"));
@@ -271,7 +274,8 @@ impl Search<'_> {
     }
 
     async fn list(&self, owners: &[Owner], from: u64) -> Result<Listing, Error> {
-        // `list` skips inactive addresses only if `from` is above 0, so a wallet with many addresses starts at block 1.
+        // Listing many addresses one by one is slow, and the call below leaves out the inactive ones only if `from` is
+        // above 0. So a wallet with many addresses starts at block 1.
         let from = from.max(self.has_many_addresses().into());
         self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(owners, Extent::ALL) }).await
     }

@@ -258,7 +258,8 @@ pub(super) async fn refuse_repeat(order: &Order, open: &Open<'_>, resumed: Optio
     if let Some(txid) = paid_before.filter(|txid| resumed.is_none_or(|record| !record.has(*txid))) {
         return Err(Error::AlreadyPaid(txid));
     }
-    // Compare by topic, since orders for a request's whole amount and for its remainder have different keys.
+    // An order for a request's whole amount and one for its remainder have different keys. So compare their topics,
+    // which identify the request itself.
     let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
     open.records.iter().find(is_related).map_or(Ok(()), |record| Err(unfinished(record, "pays the same request")))
 }

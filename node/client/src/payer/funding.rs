@@ -107,7 +107,7 @@ impl Wallet {
     /// addresses can pay.
     #[cfg(target_family = "wasm")]
     pub(crate) async fn quote(&self, order: &Order) -> Result<Amount, Error> {
-        // Start as for a plain order: one that sends everything would first search all addresses, which takes seconds.
+        // Starting an order that sends everything searches all addresses, which takes seconds. So start a plain one.
         let plain = Order { kind: Kind::Plain, ..order.clone() };
         match self.estimate(&Run { order, ..self.start(&plain).await? }).await {
             Err(Error::Build(BuildError::Coins(_))) => self.estimate_fee(order).await,
@@ -182,8 +182,8 @@ impl Wallet {
         let anchor = anchor(resumed);
         let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
         if anchor.is_some() && first.is_none() {
-            // Every retry must spend the same first coin, so that at most one succeeds. The node does not offer that
-            // coin, probably because it has the last attempt, so send that attempt again.
+            // All attempts at a payment spend the same first coin, so that at most one succeeds. The node does not
+            // offer that coin, probably because it has already received the last attempt. So send that one again.
             return Ok(Continue(None));
         }
         let mut free = offer.free(run, &reserved(open));

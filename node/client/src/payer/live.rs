@@ -72,7 +72,7 @@ impl Wallet {
         if is_told || is_removed(Safeguard::LiveAttempt) {
             return Err(error.into());
         }
-        // If the journal is unreadable, return that error instead, since an earlier attempt may still be live.
+        // An unreadable journal may hide an earlier attempt that can still succeed, so its error replaces `error`.
         let open = self.journal.peek().await?;
         // Look for a finished payment after reading the open records. A payment is written to `done/` before its record
         // is removed, so in this order it cannot be missed in both.
@@ -84,7 +84,8 @@ impl Wallet {
         }
         let may_have_left = |record: &Record| record.live().iter().any(|attempt| Some(attempt.txid()) != unsigned);
         let Some(record) = live_record(&open, order, &may_have_left) else {
-            // No attempt is live, but a concurrent call that this one waited for may have just paid the request.
+            // No transaction for this order is pending. But this call may have failed while it waited for a concurrent
+            // one that paid the same request, and must then report the request as paid.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
             let paid = if may_be_paid { open.payment_of(&order.released_key()).await? } else { None };
             return Err(paid.map_or(error, Error::AlreadyPaid).into());
@@ -92,8 +93,8 @@ impl Wallet {
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));
         }
-        // Without an id, an equal record is our earlier try only if no other call is working on it. Telling that needs
-        // the journal's lock, so without the lock, report the doubt.
+        // Without an id, an equal payment in the journal may be our earlier try, or a separate one that another call is
+        // making right now. Only the holder of the journal's lock can tell, so without the lock, report the doubt.
         let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
             let doubt =
                 unfinished(record, format!("may be an earlier try; this one failed ({})", error.without_assurance()));

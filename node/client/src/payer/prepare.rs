@@ -38,7 +38,8 @@ impl Wallet {
         if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
             return Ok(Step::Wait(Error::Busy));
         }
-        // `resumed` must be dropped before `open` unlocks the journal, or the next caller would see it as running.
+        // `resumed` holds a claim on its record, and must be dropped before `open` unlocks the journal. Otherwise the
+        // next caller would think that this one is still working on the payment.
         let resumed = match self.resume(order, &key, &mut open).await? {
             Break(step) => return Ok(step),
             Continue(resumed) => resumed,
@@ -80,7 +81,8 @@ impl Wallet {
             Continue(attempt) => attempt,
         };
         let mut record = match resumed {
-            // The draft's coin may be spent. No node will say so, as drafts are not sent here, so check the history.
+            // The earlier draft is about to be reused, but another payment may have spent its coins. No node can reject
+            // it here, since a draft is not sent. So look for such a payment among the payers' latest transactions.
             Some(record)
                 if run.is_draft
                     && attempt.is_none()
@@ -103,7 +105,8 @@ impl Wallet {
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
-        // Only idle records can conflict with this attempt, since it avoids the coins of running payments.
+        // This transaction avoids the coins of payments that other calls are working on, so it can conflict only with
+        // payments that nobody is working on.
         Ok(Step::Send { record, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
     }
 
@@ -156,7 +159,7 @@ impl Wallet {
         };
         let Some(paid) = paid else { return Ok(Continue(Some(record))) };
         if was_sent {
-            // The earlier payment was already reported to its caller, so this equal order is a new one and no retry.
+            // The earlier payment was already reported to its caller, so this equal order is not a retry of it.
             record.mark_stale();
         }
         Ok(Break(Step::Proved(record, paid)))

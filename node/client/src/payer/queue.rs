@@ -62,7 +62,8 @@ impl Queue {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        // Lock first. Otherwise the turn could be passed to this place after its signal was checked, and would be lost.
+        // Lock before checking the signal. Otherwise the call ahead could hand over to this one just after the check,
+        // and nobody would wake the calls behind it.
         let mut waiting = self.queue.waiting();
         if self.signal.take().is_some_and(|mut signal| signal.try_recv() == Ok(None)) {
             return;

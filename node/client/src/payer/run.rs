@@ -268,8 +268,8 @@ impl Wallet {
         run.unsigned = (!is_repeated).then(|| attempt.txid());
         let transaction = self.signed(attempt, order.validator.as_ref()).await?;
         run.unsigned = None;
-        // This attempt stems from an earlier, equal order. Always wait for its outcome, which decides whether the
-        // present order is still to be paid.
+        // If the transaction was signed for an earlier, equal order, wait for its outcome even if the caller asked not
+        // to wait. That outcome decides whether the present order is still to be paid.
         let wait = if record.is_stale(transaction.txid()) { wait.max(COINS_WAIT) } else { wait };
         observer.sending(&transaction);
         match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {
@@ -324,7 +324,8 @@ impl Wallet {
         }
         self.journal.prove(&mut record, &paid).await?;
         let is_wanted_again = run.order.again && run.order.id.is_none();
-        // Keep the record of a plain order, since nothing else would stop the next retry from paying it again.
+        // The journal remembers a paid request or refund for good. But only its record keeps a plain order from being
+        // paid again by the next retry, so keep that record unless the caller wants a second payment.
         if is_wanted_again || run.order.is_once() {
             self.journal.remove(record).await?;
         }

@@ -31,7 +31,7 @@ impl Wallet {
         let Some(mut record) = open.take(|record| record.is_idle() && record.has(drafted.txid())) else {
             return Err(Error::Busy);
         };
-        // If the draft's first coin is no longer unspent, the payment is under way, so leave the draft as it is.
+        // If the draft's first coin is already spent, the payment is under way, so leave the draft as it is.
         let Some(anchor) = coins.iter().find(|coin| Some(coin.outpoint) == record.anchor()).copied() else {
             return Ok(draft);
         };
@@ -75,7 +75,8 @@ impl Wallet {
                         selection.change = Some(link.amount);
                         outputs.push(link);
                     }
-                    // Even the largest coins cannot pay for a link to a further transaction, so this one is the last.
+                    // Each transaction is chained to the next by a small change output. Even the largest remaining
+                    // coins cannot pay for that output, so this transaction is the last.
                     _ => {}
                 }
             }

@@ -216,7 +216,8 @@ impl Wallet {
     pub async fn new_address(&self) -> Result<Address, Error> {
         let (owners, survey) = self.search().await?;
         if self.counter.read(self.chain.host()).await?.is_none() {
-            // Without a saved count, the wallet may be a restored one, and a lagging node would miss used addresses.
+            // Without a saved count of its addresses, the wallet may have been restored, and only the chain shows which
+            // are used. A lagging node would miss some, and the wallet would hand out one of them again.
             self.chain.ensure_recent(&survey.view)?;
         }
         if self.searched_from().await? != BIRTH {

@@ -246,8 +246,8 @@ impl BlockFiles {
     /// Stores salvaged blocks, in ascending order, in the layout that the directory has.
     pub fn restore(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         match blocks.last() {
-            // It is unknown which blocks were written together, so record the last one as a batch of its own. A lower
-            // guess could let an outdated vote history pass for the current one (D-16).
+            // A start detects an outdated vote history by the first height of the last write of blocks (D-16). That
+            // height is unknown here, so take the highest possible one. A lower one could let such a history pass.
             Some(last) if !self.is_migrated() => {
                 self.write_table(|database| table::write(database, blocks, last.block.header.height))
             }

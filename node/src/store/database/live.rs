@@ -92,8 +92,8 @@ impl LiveFile {
 
     /// Returns `false` if the writer has overtaken the commit.
     fn copy_commit(&self, header: Header, copy: &FileBackend) -> io::Result<bool> {
-        // The node may commit during the copy, and shorten the file. So take the length first, and then confirm that
-        // the commit to be copied is still the latest.
+        // The node may commit and shorten the file at any time. So read the length first, and then confirm that
+        // `header` is still the latest commit. Only then is the length sure to cover that commit's pages.
         let bytes = self.disk.len()?;
         if Header::read(&self.disk).is_none_or(|now| ![header, header.swapped()].contains(&now))
             || !self.copy_trees(&mut header.roots().into_iter().flatten(), copy)?

@@ -122,7 +122,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     let mut history = open_file(&at.path)?;
     let Some(head) = head_of(&history, at)? else { return Err(StoreError::NoHistory { path: at.path.clone() }) };
     if head.is_retired {
-        // Finish an export that was interrupted after the history was retired.
+        // An export may have been interrupted after it disabled this file for signing. If so, finish its rename.
         return match read_exported(&part) {
             Ok((exported, found)) if (found.key, exported.number) == (head.key, history.last_number()) => {
                 name_export(&part, to, head)

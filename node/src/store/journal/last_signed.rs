@@ -56,7 +56,7 @@ impl LastSigned {
         let is_void = history.provenance() == Some(Provenance::Vouched);
         let owner = owner(configured.key, network);
         let outside = outside(dir, &owner);
-        // Record the paths with symbolic links resolved, since a link may lead elsewhere once the files are moved.
+        // Resolve symbolic links, so that a copy of this data directory still names the original's files.
         let role = Role { dir: resolved(dir), history: Some(resolved(&link_target(&configured.path))) };
         let content = with_role(Fields::default().as_flattened(), &role);
         let open = || {
@@ -74,7 +74,8 @@ impl LastSigned {
     /// Notes a durable entry with a signature of this validator.
     pub(super) fn write(&mut self, tip: Height, number: u64) {
         self.content.splice(..size_of::<Fields>(), fields(&self.owner, tip, number).into_iter().flatten());
-        // Ignore a failure: the older note is still true, and writing the next block reports a failing disk.
+        // Ignore a failure: an older entry number in the file only detects fewer stale copies of the vote history, and
+        // writing the next block reports a failing disk.
         let _ = self.file.write(0, &self.content);
     }
 
@@ -83,7 +84,8 @@ impl LastSigned {
         let write = |note: &Path, directory: &Path| {
             let mut file = tempfile::NamedTempFile::new_in(directory)?;
             file.write_all(fields(&self.owner, tip, number).as_flattened())?;
-            // The directory is shared with other users. Unlike opening the path, a rename follows no link of theirs.
+            // Another user of this shared directory could plant a symbolic link at the path. Opening the path would
+            // write through that link, whereas a rename replaces it.
             file.persist(note)?.sync_all()?;
             sync_directory(directory)
         };

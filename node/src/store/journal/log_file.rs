@@ -311,7 +311,7 @@ impl LogFile {
         if end > self.len {
             let len = end + GROWTH_BYTES;
             self.disk.set_len(len)?;
-            // Write real zeros, or the file system would allocate each page lazily.
+            // `set_len` allocates no pages, and allocating one later slows the sync of its entry. So write real zeros.
             self.disk.write(end, &vec![0; usize::try_from(GROWTH_BYTES).unwrap_or_default()])?;
             self.len = len;
         }

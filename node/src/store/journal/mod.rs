@@ -210,9 +210,9 @@ impl StoredJournal {
     fn supersedes(&self, other: &Self) -> bool {
         let [Some(own), Some(theirs)] = [self, other].map(|it| it.head.as_ref()?.history()) else { return false };
         let is_foreign = own.key != theirs.key || own.genesis.zip(theirs.genesis).is_some_and(|(a, b)| a != b);
-        // If `other` was created empty after the real history was lost, any old copy would seem further. Keep `other`.
+        // If `other` is the blank replacement of a lost history, keep it: even an old backup would seem further.
         let is_comparable = theirs.voted.is_some() || other.is_complete();
-        // A rescue retires the old file by appending one entry, which must not make that file seem further.
+        // The node retires a file after replacing it with `other`. That appends an entry, which is no real progress.
         let number = self.last_number().saturating_sub(u64::from(own.is_retired));
         is_foreign || (is_comparable && (own.voted, number) > (theirs.voted, other.last_number()))
     }
@@ -417,7 +417,7 @@ impl JournalFile {
     ) -> Result<(), StoreError> {
         let started = Instant::now();
         if let Some((_, suspension)) = self.ahead.take() {
-            // The history is ahead of the blocks. The caller has ignored its votes and disabled signing, so drop them.
+            // The vote history is ahead of the blocks, but nobody called `take_ahead`. Drop its votes; disable signing.
             self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
             let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
             self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;

@@ -24,8 +24,9 @@ const MARK: &str = ".rescued-";
 
 /// Returns the number and the name of the last rescue of the history at `path`.
 fn last_rescue(path: &Path) -> Option<(u64, PathBuf)> {
-    // An operator may replace the file with a link (`rm`, then `ln -s`). A history that was rescued between those two
-    // commands lies beside the link and not beside its target, so look in both places.
+    // If the vote history is deleted under a running node, the node "rescues" it: it writes it again beside the old
+    // path, as `NAME.rescued-N`. That also happens when an operator replaces the file with a link (`rm`, then `ln -s`).
+    // The new file then lies beside the link and not beside its target, so look in both places.
     let target = link_target(path);
     let beside_link = last_rescue_beside(path).filter(|(_, name)| name.file_name() != target.file_name());
     last_rescue_beside(&target).max(beside_link)
@@ -37,7 +38,8 @@ fn last_rescue_beside(path: &Path) -> Option<(u64, PathBuf)> {
     let files = directory_of(&stem).read_dir().ok()?.flatten();
     let rescues =
         files.filter_map(|file| Some((file.file_name().to_str()?.strip_prefix(start)?.parse().ok()?, file.path())));
-    // A rescued name can be a link to a renamed history. Skip it if it dangles because the file was moved back.
+    // If the operator renames the history, `NAME.rescued-N` may be a symbolic link to it. That link dangles once the
+    // file is moved back, so skip it.
     rescues.filter(|(_, name)| !is_missing(name)).max()
 }
 
@@ -47,7 +49,8 @@ pub(crate) fn current_history(path: &Path) -> PathBuf {
     let is_outdated = match (peek(path), peek(&rescued)) {
         (Ok(Some(configured)), Ok(Some(rescued))) => configured.supersedes(&rescued),
         (Err(StoreError::HistoryInUse { .. } | StoreError::OtherVersion { .. }), _) => true,
-        // Choose the rescued file even if it is unreadable: an error is safer than signing with an old copy.
+        // The configured file may be a restored backup, and signing with it could equivocate. So choose the file that
+        // the node wrote in its place even if that is unreadable, and let the caller fail.
         _ => false,
     };
     if is_outdated { path.to_owned() } else { rescued }
@@ -82,7 +85,8 @@ impl OpenHistory {
         let mishap = match self.open.place() {
             _ if self.unsaved.is_some() => self.unsaved.take().unwrap_or_default(),
             _ if log.is_overwritten() => {
-                // The file may now hold an old backup. Empty it, since an empty history disables signing (D-16).
+                // The file may now hold an old backup, with which the next start could sign twice. Empty it, since an
+                // empty history disables signing (D-16).
                 let _ = self.open.file.set_len(0);
                 "overwritten"
             }
@@ -91,7 +95,8 @@ impl OpenHistory {
                 return Ok(None);
             }
             Place::Elsewhere(name) if !is_rescued => {
-                // The file was renamed. A link lets the next start find it, and the operator can still move it back.
+                // The file was renamed, so the next start would miss it. Link to it as `NAME.rescued-N`, where a start
+                // looks too. The file itself stays where it is, so that the operator can move it back.
                 let link = self.new_name();
                 if std::fs::hard_link(&name, &link).or_else(|_| create_link(&name, &link)).is_err() {
                     return Ok(Some(self.open.moved_to(&name)));
@@ -136,7 +141,8 @@ impl OpenHistory {
     fn rescue(&mut self, log: &mut LogFile) -> io::Result<()> {
         let name = self.new_name();
         let file = match create_durably(directory_of(&name)).and_then(|()| create_private_file(&name)) {
-            // The file may be mounted alone in a read-only directory. Then rewrite it in place.
+            // No file can be created if the history is a mount of its own in a read-only directory. If the old file is
+            // still at its path, rewrite it in place.
             Err(_) if self.open.has_name(&self.open.path) => return log.move_to(&self.open.file),
             created => created.inspect_err(|_| _ = std::fs::remove_file(&self.open.path))?,
         };

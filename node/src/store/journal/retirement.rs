@@ -99,7 +99,8 @@ impl OldHistory {
             std::fs::remove_file(&part).map_err(failed)?;
         }
         create_file(&part, at.key, None)?;
-        // Bind the new history to the new network before the rename, or a crash could let it sign on the old one.
+        // A vote history that names no network works on any. So name the new network before the rename, or after a
+        // crash the key could sign on the old one again, without the record of its votes there.
         open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
         drop(journal); // Windows cannot replace an open file
         let old = link_target(&at.current().path);

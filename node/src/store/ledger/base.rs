@@ -189,7 +189,8 @@ impl Base {
 
     /// Returns the undo data of the checkpoint's block, if it has any.
     pub fn undo(&self) -> Result<Option<Undo>, redb::Error> {
-        // Earlier releases and snapshots advance the checkpoint without updating this row, so check that it is current.
+        // Running an earlier release or loading a snapshot moves the checkpoint without updating this row, so the row
+        // may belong to an older block.
         Ok(self.value::<Undo>(META_UNDO)?.filter(|undo| undo.state.height.next() == self.height()))
     }
 
@@ -204,7 +205,7 @@ impl Base {
         let mut heights = Heights::default();
         for run in StoreFile::Ledger.read(|| self.earlier())? {
             let first = first_of(&run.path);
-            // Test the index with the run's second block, since its first may be a snapshot's, which is never indexed.
+            // If the run began with a snapshot, its first block was never indexed. So look up the second one.
             let is_pruned = matches!(files.read(first), Ok(None))
                 && !StoreFile::Ledger.read(|| self.is_indexed(first.next().min(run.last)))?;
             if !is_pruned {

@@ -223,8 +223,8 @@ impl Overlay {
                 break;
             }
             let (height, position) = place?;
-            // Skip rows of the memo index that the owner's history lacks: those of a key that only consented to a bond
-            // (L-7), and those of a snapshot's block.
+            // The memo index also has transactions that are not among the owner's payments: those that it signed only
+            // to consent to a bond (L-7), and those in the block of a snapshot that the node loaded. Skip them.
             found.extend(self.transaction_of(owner, height, position)?.map(|txid| (height, position, txid)));
         }
         Ok(found)

@@ -148,7 +148,8 @@ impl Maintenance {
         let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
         StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state, version))?;
-        // Rebuild only up to the journal's tip. Beside a later ledger, the journal would look like an old copy (D-16).
+        // Rebuild only up to the last block that the journal has recorded. If the ledger were further, the next start
+        // would take the journal for an old copy, and disable a validator's signing (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
         let written = usable_blocks(&files, files.written(Height(0))?, Height(0), head.as_ref())?;
         let tip = head.map_or(written.last, |head| last_durable(head.tip, written, Height(0)));

@@ -278,7 +278,8 @@ impl Files {
         let base = Base::of(&database)?;
         dir.map_or(Ok(()), |dir| check_mounted(dir, &files, base.height()))?;
         let written = files.written(base.height())?;
-        // Warn if intact blocks lie beyond a damaged one. Finding them lists the folder, so a usual start skips that.
+        // Warn if intact blocks lie beyond a damaged or missing one. Searching for them lists the whole folder, so do
+        // it only if the ledger is new or the next block is unreadable.
         if (is_new_ledger || files.read(written.last.next()).is_err())
             && let Some(last) = files.last_beyond(written)?
         {
@@ -296,8 +297,9 @@ impl Files {
             last_signed = Some(LastSigned::open(dir, configured, network, &journal)?);
         }
         let (fit, tip) = fit::fit(&mut journal, extent)?;
-        // The tip noted at the last stop (D-10) is above the intact blocks, so blocks were lost. Lower it, since writes
-        // to segments do not, and their replacements would count as recorded in the journal before they are.
+        // `blocks.redb` may say that the journal has recorded blocks (D-10) which are now lost. Lower that height,
+        // since writing a segment does not. Otherwise the blocks that replace the lost ones would count as recorded
+        // before the journal has them.
         if files.is_migrated() && files.recorded_tip()? > written.last {
             files.record_tip(tip)?;
         }
@@ -311,8 +313,8 @@ impl Files {
         let published = Arc::new(Published::new(database, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, lock.clone());
-        // A vote history that comes from another node can be behind the blocks. Its records must be replayed after the
-        // last block (D-5), so apply all blocks to the ledger first.
+        // A vote history can be behind the blocks without being stale, as after an import. Replaying its votes before
+        // those blocks would drop the locks and votes of later heights (D-16), so apply all blocks to the ledger first.
         let has_moved = fit == Fit::Behind && extent.may_outrun(&journal);
         if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || has_moved) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
@@ -379,8 +381,9 @@ fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(
     if !is_lost || !folder.exists() || !segment_files(dir)?.is_empty() {
         return Ok(());
     }
-    // `timed db repair` accepts the loss by listing blocks as damaged. Above the checkpoint it lists only the first
-    // lost block, so look for that one, or for the checkpoint's block if that is lost too.
+    // The operator accepts the loss with `timed db repair`, which puts lost blocks on the list of damaged ones. So look
+    // on that list for the checkpoint's block if that is lost, and otherwise for the first lost block after it, which
+    // is the only later one that a repair lists.
     let has_checkpoint = checkpoint.0 == 0 || files.has_place(checkpoint);
     let listed = if has_checkpoint { files.written(checkpoint)?.last.next() } else { checkpoint };
     if damage::load(dir).range_with(listed).is_none() {
@@ -412,8 +415,8 @@ pub(super) fn shrink_ledger(ledger: &mut DatabaseFile) -> Result<(), StoreError>
 
 /// Lists the blocks that an earlier run or a repair found damaged (D-27).
 fn list_damage(blocks: &BlockStore, dir: Option<&Path>) {
-    // So far only the checkpoint's block was read. If that failed, the end of the stored chain may be lost, so list
-    // every block from the last stored one up to the checkpoint.
+    // This start has read only the checkpoint's block so far, so no other can be marked as damaged. If it is, the
+    // blocks before it may be lost too, so mark all that follow the last intact one, up to the checkpoint.
     if let Some(checkpoint) = blocks.damaged().iter().next() {
         let last = blocks.files().last().ok().flatten().unwrap_or_default();
         blocks.list_damaged(&std::iter::once(last.next()..=checkpoint).collect());

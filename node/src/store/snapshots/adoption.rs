@@ -164,8 +164,9 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         return remove(&next);
     }
     match own_ledger(dir, genesis)? {
-        // The node has a chain of its own, so merge the snapshot into it. But if `next/` lacks its blocks and our
-        // ledger is older, an interrupted adoption has already moved them, and the other arm completes that.
+        // The node has a chain of its own, so merge the snapshot into it. But if the blocks have left `next/` and our
+        // ledger is older than the snapshot, an interrupted adoption has moved the blocks and not yet the ledger. The
+        // next arm completes that move.
         Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
             join_databases(dir, own, &next, genesis).or_else(give_up)?;
             remove(&new_ledger)?;
@@ -220,8 +221,8 @@ fn put_in_place(file: StoreFile, next: &Path, dir: &Path) -> std::io::Result<()>
         std::fs::copy(&source, &staged)?;
         std::fs::File::options().write(true).open(&staged)?.sync_all()?;
         sync_directory(directory_of(&staged))?;
-        // Remove the source before the rename, or after a crash `finish` would take the adopted block for the node's
-        // own chain. The ledger's source stays, since it marks the adoption as unfinished.
+        // Delete the blocks in `next/` before the rename. If a crash left them in both places, `finish` would take the
+        // adopted block for a chain of the node's own. The ledger stays, to mark the adoption as unfinished.
         if file == StoreFile::Blocks {
             std::fs::remove_file(&source)?;
             sync_directory(next)?;

@@ -194,7 +194,8 @@ impl KeptSnapshots {
         let epoch = Epoch(self.chain.last_epoch().0.saturating_sub(epochs));
         let first = match self.chain.epoch(epoch)? {
             Some(StoredEpoch { first, .. }) => first,
-            // A snapshot skipped that epoch, so the blocks before the gap are even older, and can all go (D-28).
+            // The node jumped over that epoch by loading a snapshot. The blocks from before the jump are even older, so
+            // they can all go (D-28).
             None if self.epoch_before_gap()?.is_some_and(|before| before < epoch) => self.chain.first_block(),
             None => return Ok(()), // the stored chain starts after that epoch, so nothing is old enough
         };
@@ -310,8 +311,9 @@ pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Sum
     layout_of(StoreFile::Ledger, &database, genesis.hash())?; // fails if the ledger belongs to another network
     let base = Base::of(&database)?;
     let files = BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?;
-    // Blocks above the checkpoint and the tip of the last stop may be left from a crash, and hold a signature that the
-    // journal lacks. They must not leave this node (D-3).
+    // Stop at the checkpoint, or at the height recorded at the last clean stop if that is higher. A later block may be
+    // left from a crash, with a signature of this validator that its journal lacks. The validator may then sign another
+    // block at that height, and the two would prove equivocation (D-3).
     let last = files.recorded_tip()?.clamp(base.height(), files.written(base.height())?.last);
     let blocks = base.blocks(files, last)?;
     let (ledger, _) = replay(base, &blocks, &genesis.params)?;
@@ -336,8 +338,8 @@ fn write(
     let mut last = block(state.height)?.ok_or(SnapshotError::NoBlock)?;
     let first = TrustedSet::of_genesis(genesis);
     let mut path = headers::path_to(state.height, &first, None, ledger, block)?;
-    // The path's last header is the snapshot's own block, which is stored separately. Keep that header's commit: it
-    // includes late signatures from the next block, which a reader may need to verify the last skip.
+    // The path's last header is that of the snapshot's block, which is stored separately, so drop it. But keep its
+    // commit, which has late signatures that a light client may need in order to trust the block.
     if let Some(own) = path.pop().filter(|own| own.commit != last.commit) {
         Arc::make_mut(&mut last).commit = own.commit;
     }

@@ -56,7 +56,8 @@ impl Source {
         let checkpoint = self.of_ledger::<ChainState>(META_STATE)?.map(|state| state.height).unwrap_or_default();
         let written = self.written()?;
         let journal_tip = self.journals.iter().filter_map(|path| durable_head(path)).map(|head| head.tip).max();
-        // If the source is itself a backup, it has no journal or signer, and all its blocks are known to be recorded.
+        // If no node has run here, the source is itself a backup. That holds only blocks that a journal had recorded,
+        // so none has to be left out.
         let has_node_run = journal_tip.is_some() || self.table.meta(META_SIGNER)?.is_some();
         let last = if has_node_run { written.recorded(journal_tip.unwrap_or_default()) } else { written.last };
         Ok(last.max(checkpoint))
@@ -69,7 +70,8 @@ impl Source {
         let last = in_segments.max(in_table.map(Height)).unwrap_or_default();
         let of_table = self.table.meta(META_BATCH).map(|value| value.and_then(batch_in));
         let batch = match in_segments {
-            // The table's `batch` may be higher: a node that stops without a checkpoint notes its tip there (D-10).
+            // `batch` says that a journal has recorded all blocks below it. A node that stops without a checkpoint
+            // raises it in `blocks.redb` and not in the segment (D-10), so take the higher of the two.
             Some(height) if height == last => {
                 self.segments.read(last)?.and_then(|stored| stored.batch).max(of_table.unwrap_or_default())
             }
@@ -90,8 +92,9 @@ impl Source {
                 bytes,
             }),
         };
-        // Give a block without a batch number its own height as one. A restored node would otherwise ignore the block
-        // as the leftover of an interrupted write (D-3).
+        // A node restored from the backup has a new journal. It ignores the stored blocks as leftovers of a crash
+        // (D-3), unless `batch`, the first height of a block's write, shows that they came from several writes. So
+        // treat a block without one as written alone.
         Ok(stored.map(|stored| Stored { batch: stored.batch.or(Some(height)), ..stored }))
     }
 
