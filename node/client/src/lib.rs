@@ -63,7 +63,7 @@ mod system;
 // Public only for `timed`.
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
-pub mod threads;
+pub use system::threads;
 
 // JavaScript as host.
 #[cfg(target_family = "wasm")]

@@ -5,6 +5,7 @@ mod proxy;
 mod route;
 mod sender;
 mod storage;
+pub mod threads;
 mod tunnel;
 
 pub(crate) use endpoint::tls_for;
