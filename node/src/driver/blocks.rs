@@ -76,8 +76,8 @@ fn response(request: BlocksRequest, block: impl Fn(Height) -> Option<Arc<Committ
     let mut height = request.from;
     let mut bytes = 0_usize;
     let rules_after = |committed: &CommittedBlock| RuleSet::after(&committed.block.coinbase);
-    // End the response after a block that changes the consensus rules. A peer with an older program may be unable to
-    // decode later blocks. It would drop the whole response, and never learn that it must be upgraded.
+    // End the response after a block that changes the consensus rules. A peer that runs an older release may be unable
+    // to decode the blocks after it. That peer would drop the whole response, and never learn that it must upgrade.
     let changes_rules = |last: &Arc<CommittedBlock>| {
         let header = &last.block.header;
         let parent = || block(Height(header.height.0.saturating_sub(1)));

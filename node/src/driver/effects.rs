@@ -92,8 +92,8 @@ impl EffectHandler {
         let mut bundles = Vec::new();
         let mut for_peers = Vec::new();
         let mut answers = Vec::new();
-        // Take out all effects but events. Events are the majority and are handled last, so they stay in `effects`,
-        // which spares copying them.
+        // Remove all effects except events from `effects`, and group them by kind. Events are the majority and are
+        // handled last, so leaving them in place saves moving them to another vector.
         for effect in effects.extract_if(.., |effect| !matches!(effect, Effect::Event(_))) {
             match effect {
                 Effect::PublishTransactions(transactions) => self.publish(now, transactions),
@@ -161,9 +161,9 @@ impl EffectHandler {
         let Some(uplink_since) = swarm.position.load().uplinks.iter().map(|(_, since)| *since).max() else { return };
         let due = self.rebroadcast.stranded.due(now, uplink_since, &self.view.pool);
         if !due.is_empty() {
-            // `pack` puts its second argument into the message only to make it unique, since gossipsub drops a message
-            // that it has seen before (N-12). The regular rebroadcast passes `now` and may have just packed the same
-            // payments, so pass a different number.
+            // Encode the payments as gossip messages, with `now + 1` as a nonce. The periodic rebroadcast uses `now`,
+            // and may have just sent the same payments. With the same nonce our message could be identical, and
+            // gossipsub would drop it as a duplicate (N-12).
             lock(&swarm.resent).extend(pack(&due, now.0.wrapping_add(1)));
             swarm.peer_control.wake();
         }

@@ -59,8 +59,8 @@ pub(crate) struct EventLoop<'a> {
 impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, handler: &EffectHandler, clock: Clock) -> Self {
         Self {
-            // The first turn must publish a summary. It will, because this placeholder for the peers' heights is a
-            // different `Arc` from the real one, and `Summary::update` takes that as a change.
+            // Start with a placeholder for the peers' heights, so that the first turn publishes the summary. The
+            // summary is published whenever the `Arc` of the heights differs from the one that it holds.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,
@@ -187,7 +187,7 @@ impl<'a> EventLoop<'a> {
     /// Tells the engine which answers are still arriving (N-14).
     fn follow_transfers(&mut self, now: Time) {
         for (id, kind) in self.view.swarm.transfers.take_advanced().into_iter().map(tags::request) {
-            // The snapshot download numbers its requests itself, so the engine does not know these ids.
+            // Skip snapshot requests. They come from the snapshot download, so the engine does not know their ids.
             if kind != Some(RequestKind::Snapshot) {
                 self.decider.engine.note_progress(now, id);
             }
@@ -238,8 +238,8 @@ impl<'a> EventLoop<'a> {
     /// Notes what an input shows about the queue, the heights of peers and the votes of validators.
     fn observe(&mut self, input: &Input) {
         let height = self.decider.engine.chain_state().height;
-        // We record the highest height at which each validator has voted, to show whether it is active. Cap it at our
-        // next block, or one vote for a far future height would make it look active all the way up to that height.
+        // Record the height of each validator's latest vote, which shows whether the validator is active. Cap it at our
+        // next height. Otherwise one vote for a far future height would make the validator look active until then.
         let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
         match input {
             Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Processed(GossipId(tag.0))),

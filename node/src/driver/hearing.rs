@@ -159,9 +159,9 @@ impl GapDetector {
         let weight = self.directory.connected_weight(&state.validators, &position.frozen);
         let has_weak_quorum = state.validators.has_honest(weight);
         let had_weak_quorum = std::mem::replace(&mut self.has_weak_quorum, has_weak_quorum);
-        // Every final payment has a vote from any group with over a third of the weight (a weak quorum). If the
-        // connected validators have just ceased to be one, those that remain may be cut off together with this node.
-        // Their own votes then no longer prove that we have missed nothing, so they are dropped as sources below.
+        // Check whether the connected validators have just stopped holding over a third of the weight (a weak quorum).
+        // While they held that much, every final payment needed a vote from one of them, so we learned of it. Now they
+        // may be cut off together with us, so the code below stops relying on them for votes.
         let has_lost_quorum = had_weak_quorum && !has_weak_quorum;
         let retired = position.retired_feed.map(Source::Feed);
         if self.sources.iter().any(|((_, source), since)| Some(*source) == retired && *since <= now) {
@@ -181,10 +181,10 @@ impl GapDetector {
         // may arrive after their block, or be dropped as duplicates because a status response brought them first.
         self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
         let present = self.present_sources(state, &position);
-        // A dead connection is noticed only after some seconds. If a new source counted at once, it would hide the
-        // votes lost between an old source's death and its own arrival, so it counts only after `SOURCE_OVERLAP_MS`.
-        // The wait is skipped if we report missed votes anyway, if a weak quorum has just become connected, or if a
-        // source that still works has ceased to count.
+        // Decide from when we rely on a new source of votes. Normally that is after `SOURCE_OVERLAP_MS`: the old
+        // sources may be dead without our knowing yet, and relying on the new one at once would hide the votes lost
+        // meanwhile. There is no wait if we already report missed votes, if the connected validators have just reached
+        // over a third of the weight, or if we are giving up an old source that still works.
         let is_handover =
             (has_weak_quorum && !had_weak_quorum) || self.sources.keys().any(|old| !present.contains(old));
         let counts_at_once = has_gap || !is_unbroken || is_handover;
@@ -198,9 +198,9 @@ impl GapDetector {
         let weighted = state.validators.members().iter().filter(|member| !member.weight.is_seat());
         let nodes =
             weighted.filter_map(|member| Some((self.directory.node_of(&member.key)?, Source::Validator(member.key))));
-        // Unless the connected validators have over a third of the weight, a payment can become final without any vote
-        // of theirs. Such a validator is then a source only if it relays the votes of others to us (`Source::Feed`).
-        // Validators of earlier releases cannot tell us whether they do, are not in `feeds`, and always count.
+        // Count the connected validators as sources of votes only if they hold over a third of the weight together.
+        // With less, a payment could become final without a vote from any of them, and we would miss it. Validators of
+        // earlier releases are missing from `feeds` and always count, since they cannot say whether they relay votes.
         let mut sources: Vec<_> =
             nodes.filter(|(peer, _)| self.has_weak_quorum || !position.feeds.contains_key(peer)).collect();
         if sources.is_empty() {

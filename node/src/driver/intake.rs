@@ -115,16 +115,16 @@ impl Intake {
         let lane = job.lane();
         let bytes = job.bytes();
         let is_of_payments = matches!(job, Job::Votes { .. } | Job::Gossip { topic: Topic::Transactions, .. });
-        // While no core is free, let the driver verify more itself. The verifier threads could not run in parallel
-        // anyway. They would only split the batch, and batch verification costs more per signature in small batches.
+        // While all cores are busy, raise the number of bytes that the driver's thread verifies itself. The verifier
+        // threads could not run in parallel then. They would only split the batch, which costs more per signature.
         let lacks_cores = self.view.is_pacing.load(Ordering::Relaxed);
         let budget = if lacks_cores { TURN_BULK_BYTES_MAX } else { DRIVER_VERIFY_BYTES_MAX };
         if bytes > if is_of_payments { budget } else { LONE_BYTES_MAX } {
             return self.jobs.try_push(lane, job, bytes).map_err(Box::new);
         }
-        // If peers rely on us to relay votes, they get each one only after we have verified it, so it must not wait in
-        // the driver's queue. `hand_over` gives it to the driver only if the driver is idle. Otherwise the verifier
-        // threads take it (N-36).
+        // If we relay votes to other peers, give an urgent job to the driver only if the driver is idle (`hand_over`),
+        // and otherwise to the verifier threads. We can relay a vote only after verifying it, so a wait in the driver's
+        // queue would delay the vote for all those peers (N-36).
         let is_relayed = lane == Lane::Urgent && self.view.relay_needs.has_takers();
         let input = DriverInput::Job(Box::new(job));
         let queued = if is_relayed {
@@ -151,7 +151,8 @@ impl Intake {
         let asks_of_voter = matches!(&request, Request::Status(status) if status.voter.is_some());
         if asks_of_voter && !self.listeners.allow(peer, Instant::now()) {
             self.view.overload.requests.count();
-            // The answer, all recent signatures of one validator, can take megabytes, so it has a low quota (N-16).
+            // The peer has used up its quota of requests for a validator's recent signatures. That quota is low,
+            // because one answer can take megabytes (N-16).
             return self.command(Command::Refuse(id));
         }
         let input = Input::Asked(self.peers.of(peer).tag, Waiting::Peer(id).tag(), request);

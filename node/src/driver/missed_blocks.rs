@@ -121,8 +121,8 @@ impl MissedBlocks {
         let date_ms = crate::clock::date().millis().saturating_sub_signed(view.clock_ahead_ms.load(Ordering::Relaxed));
         let block_ms = block.block.header.time_ms;
         let age_ms = date_ms.saturating_sub(block_ms);
-        // Asking the OS how long this thread has waited for a processor takes time. So skip it for the many old blocks
-        // that a node fetches to catch up after its start.
+        // Measure this thread's waits for a processor, unless the block is old and predates our start. The measurement
+        // asks the OS and takes time, which would add up over the many old blocks of a catch-up.
         if block_ms >= view.started_at.millis() || age_ms < BEHIND_MS_MIN {
             self.count_waits(view);
         }
@@ -143,8 +143,8 @@ impl MissedBlocks {
         period.missed += u64::from(commit.signatures.iter().all(|signature| signature.validator != index));
         period.last_age_ms = age_ms;
         period.was_behind |= age_ms >= BEHIND_MS_MIN;
-        // End the period early once blocks arrive very late: a node that is short of processor time may need minutes
-        // for the usual number of blocks, and the warning would wait as long.
+        // End the measuring period after a minimum time and a minimum number of blocks. Waive the number if blocks
+        // arrive very late: an overloaded node may need minutes for that many, which would delay the warning.
         let is_over = |period: &mut Period| {
             (period.blocks >= MISSED_BLOCKS_PERIOD_BLOCKS_MIN || age_ms >= BEHIND_MS_MIN)
                 && period.begin.at.elapsed() >= Duration::from_millis(MISSED_BLOCKS_PERIOD_MS_MIN)
@@ -172,9 +172,9 @@ impl MissedBlocks {
         let Period { begin, blocks, missed, first_age_ms, last_age_ms, was_behind } = *period;
         let interval = Duration::from_millis(view.genesis.params.block_interval_ms);
         let cause = (missed * MISSED_BLOCKS_DIVISOR >= blocks).then(|| Cause::between(&begin, end, interval));
-        // A node that was behind misses blocks even on a good machine: catching up keeps its disk and processor busy,
-        // or it had lost its connection, which other checks report. So warn about such a period only if the disk or
-        // processor is slow and the node is not catching up, that is, blocks arrive no less late than at its start.
+        // If the node was behind in this period, warn only if its disk or processor is slow and the delay of blocks has
+        // not shrunk. A node that is catching up misses blocks even on a good machine, and a lost connection is
+        // reported by other checks.
         let is_slow_machine = matches!(cause, Some(Cause::Disk { .. } | Cause::Processor { .. }));
         if was_behind && (last_age_ms < first_age_ms || !is_slow_machine) {
             return;

@@ -214,8 +214,8 @@ impl Driver {
             run_stages(inbox, &mut event_loop, &mut writer, publisher)
         };
         let result = run();
-        // If a database file was deleted while open, closing it would destroy the last copy of its data. So check for
-        // deleted files and rescue them before returning the driver's error, which the deletion may even have caused.
+        // Rescue any database file that was deleted while open, since closing it would destroy the last copy of its
+        // data. Do this even if the driver has failed, because the deletion may be what made it fail.
         WatchedFiles::check(&view.chain, &mut writer.journal, || true).map_err(TurnError::from)?;
         result?;
         local_payments::save(view.chain.dir(), &event_loop.decider.engine.local_payments());

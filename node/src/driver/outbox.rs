@@ -62,7 +62,8 @@ pub(super) fn pack(transactions: &[Arc<Transaction>], repeat: u64) -> Vec<Vec<u8
 fn message(batch: &[&Arc<Transaction>], bytes: usize, repeat: u64) -> Vec<u8> {
     // Besides the transactions, the message has two integers, their count and `repeat`, of at most nine bytes each.
     let mut message = Vec::with_capacity(bytes + 18);
-    // This tuple has the same encoding as a `TransactionBatch` (W-1), and spares cloning the transactions into one.
+    // Encode a tuple of references, which gives the same bytes as a `TransactionBatch`. Building a real
+    // `TransactionBatch` would mean cloning every transaction.
     append(&(batch, repeat), &mut message);
     message
 }

@@ -40,13 +40,14 @@ impl Pace {
         if now < self.since.plus_ms(TURN_LOAD_WINDOW_MS) {
             return;
         }
-        // `gap` is the mean time between payments. A pause shorter than `gap` would add delay without collecting a
-        // second payment. Only admitted payments are counted, so invalid ones cannot make a quiet node pause.
+        // Pause between turns only if the pause is at least the mean time between payments (`gap`). A shorter one would
+        // add delay without batching a second payment. Invalid payments do not count, so they cannot cause a pause.
         let gap = Duration::from_micros(now.micros_since(self.since)).checked_div(self.payments);
         let is_useful = |pause: &Duration| gap.is_some_and(|gap| *pause >= gap);
         let waits = if is_useful(&TURN_PAUSE_MAX) { measure() } else { None };
         let mean_wait = waits.zip(self.waits).and_then(|(waits, before)| waits.mean_since(before));
-        // The pause changes the load from which it is computed. Move only halfway, so that it does not oscillate.
+        // Move the pause only halfway to its target, a multiple of the measured wait for a processor. A longer pause
+        // shortens that wait, so a full step would make the pause oscillate.
         let halfway = |wait: Duration| (self.pause.unwrap_or_default() + wait * TURN_PAUSE_PER_WAIT) / 2;
         let pause = mean_wait.map(|wait| halfway(wait).min(TURN_PAUSE_MAX)).filter(is_useful);
         *self = Self { pause, since: now, payments: 0, waits };

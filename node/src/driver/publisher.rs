@@ -92,9 +92,9 @@ impl Publisher {
 
     pub fn write(&mut self, writer: &mut Writer, pending: PendingTurns<Note>) -> Result<(), DriverError> {
         if pending.has_blocks() {
-            // If an operator copies a backup over a live file, we notice because the file's last commit or block is
-            // older than at the previous check. Writing new blocks would hide that. So check before the write, and
-            // schedule another check right after it, which records the files' new state.
+            // Check the database files before writing blocks, and again right after, to record their new state. The
+            // check detects a backup that was copied over a live file, because the file's last commit or block is older
+            // than at the previous check. Writing new blocks first would hide that.
             self.check_files(writer)?;
             self.files_due = Instant::now();
         }
@@ -133,9 +133,9 @@ impl Publisher {
                 return Err(DriverError::Fork(*fork));
             }
         }
-        // While this node may be missing votes (a gap), it must not tell clients that its answers are current (P-10).
-        // So publish the start of a gap before any other change, and publish its end last, when the payments that the
-        // node had missed are visible.
+        // If the node has begun to miss votes (a gap), tell clients so before any other change. If a gap has ended,
+        // tell them last, once the missed payments are visible. In any other order, a client could get an incomplete
+        // answer that is marked as current (P-10).
         let (gap, last_hearing) = hearings(&notes);
         gap.into_iter().for_each(|gap| view.show_hearing(gap));
         let is_answer = |note: &Note| matches!(note, Note::Certificate(..) | Note::Support(..));
@@ -170,7 +170,7 @@ impl Publisher {
                 self.handler.readers.show(&summary);
                 self.summary = *summary;
             }
-            // `release` shows these itself, before and after all other notes.
+            // Nothing to do: `release` publishes these notes itself, before and after it applies the others.
             Note::Hearing(_) => {}
             Note::DateOffset(offset_ms) => self.handler.readers.date_offset_ms = offset_ms,
             Note::Processed(id) => self.handler.view.queued_gossip.remove(id),

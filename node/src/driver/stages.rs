@@ -52,8 +52,8 @@ impl<N> PendingTurns<N> {
     /// Takes as many of the next turns as can share a sync with this one (D-2).
     pub fn grouped(mut self, waiting: impl Iterator<Item = Self>) -> Self {
         let mut waiting = waiting.take(PENDING_TURNS_MAX - 1);
-        // Stop at a turn that compacts the log (`live` is set). Compaction replaces the log with the records as of that
-        // turn, so records of later turns in the same write would be lost.
+        // Add no more turns after one that compacts the log (`live` is set). Compaction replaces the log with the
+        // records as of that turn, so the records of later turns in the same write would be lost.
         while self.live.is_none()
             && let Some(next) = waiting.next()
         {
@@ -163,9 +163,9 @@ impl Decider {
     pub fn compaction<N>(&mut self) -> PendingTurns<N> {
         self.compacted_at = self.engine.chain_state().height.0;
         self.log_growth.store(0, Ordering::Relaxed);
-        // After old data was restored, the journal can be ahead of the stored blocks. The engine replays it only once
-        // the chain has caught up (`awaited_tip`). Until then the engine lacks the votes that this validator has
-        // signed, so do not compact: replacing the journal with the engine's records would erase them (D-16).
+        // Skip the compaction while the journal is ahead of the stored blocks (`awaited_tip` is set), as it is after
+        // old blocks were restored. The engine has not replayed the journal yet, and so lacks this validator's votes.
+        // Replacing the journal with the engine's records would erase them (D-16).
         let live = self.engine.awaited_tip().is_none().then(|| self.engine.live_records());
         PendingTurns { turn: Turn::default(), blocks: Vec::new(), live, notes: Vec::new() }
     }

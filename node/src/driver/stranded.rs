@@ -44,7 +44,7 @@ impl Waiting {
             None if gained_at >= self.admitted_at => Some(gained_at),
             Some(sent_at) if gained_at > sent_at => Some(sent_at.plus_ms(RESEND_INTERVAL_MS)),
             _ if is_backlog => None,
-            // Exponential backoff: the next wait equals the payment's age at its last sending.
+            // Back off exponentially: after each send, wait as long as the payment had been in the pool by then.
             sent_at => {
                 let last = sent_at.unwrap_or(self.admitted_at);
                 Some(last.plus_ms(last.millis().saturating_sub(self.admitted_at.millis()).max(RESEND_INTERVAL_MS)))
@@ -108,8 +108,8 @@ impl Stranded {
         self.sent = waiting.iter().filter_map(|payment| Some((payment.txid, payment.sent_at?))).collect();
         let is_backlog = waiting.iter().map(|payment| payment.bytes).sum::<usize>() > BURST_BYTES;
         waiting.retain(|payment| payment.due_at(gained_at, is_backlog).is_some_and(|at| at <= now));
-        // Sorting a large backlog would be slow, so first select the payments that would sort first. At about 256 bytes
-        // each, they are twice as many as the byte budget below allows. The others stay due for a later call.
+        // Keep only the payments that sort first, because sorting a large backlog would be slow. A payment has about
+        // 256 bytes, so this keeps twice as many as one burst can send. The others stay due for a later call.
         if waiting.len() > BURST_BYTES / 128 {
             waiting.select_nth_unstable(BURST_BYTES / 128);
             waiting.truncate(BURST_BYTES / 128);

@@ -117,9 +117,9 @@ impl ViewWriter {
     fn arrival(&self, state: &ChainState, peer_heights: &PeerHeights) -> Arrival {
         let at = Instant::now();
         let signers = &state.signers.validators;
-        // We normally know that a block is new because our peers did not have it a moment ago. A validator that is a
-        // quorum by itself may have no peers. But no block is decided without it, so unless peers have this block
-        // already, it was made just now.
+        // Work out the earliest time at which the block can have been made. Normally that is the last time at which our
+        // peers were not ahead of us. But if our validator is a quorum by itself, it may have no peers, and no block is
+        // decided without it. A block that the peers lack was then made just now.
         let is_own = is_own_quorum(signers, self.view.validator) && peer_heights.height() < Some(state.height);
         Arrival { at, made_after: if is_own { Some(at) } else { peer_heights.none_ahead_at() }, is_since_start: true }
     }
@@ -173,13 +173,13 @@ impl ViewWriter {
     pub(super) fn tell_soon(&mut self, now: Time, event: Event) {
         match event {
             Event::Status { txid, status, at } => {
-                // A large block changes the status of very many payments. `settled` queues those changes and applies
-                // them in portions, so that they do not delay new payments. A change skips the queue if readers would
-                // otherwise see a payment that is in the ledger as undecided or as evicted (P-9).
+                // Decide whether to apply this status at once. The statuses from a large block are normally queued and
+                // applied in portions, so that they do not delay new payments. But a status must not wait if clients
+                // would meanwhile see a payment that is in the ledger as undecided or as evicted (P-9).
                 let is_urgent = match status {
                     Status::Final(Path::Block(_)) if self.view.pool.contains_key(&txid) => true,
                     Status::Final(Path::Block(_)) | Status::Committed(_) => self.view.outcomes.contains_key(&txid),
-                    // No block causes the other statuses, so they never come in bulk.
+                    // The other statuses do not come from blocks, so they never arrive in bulk.
                     _ => true,
                 };
                 let report = (txid, status, self.date(now.max(at)));
@@ -238,9 +238,9 @@ impl ViewWriter {
         let genesis = &self.view.genesis;
         let is_stale = self.view.tip_age().millis() > tip_age_ms_max(genesis.params.block_interval_ms);
         match (outlook.reason(), signing) {
-            // After a start, a validator signs only once a quorum has told it what it signed before (D-18). This one
-            // has that quorum, or is one by itself, so it will sign in a moment and nothing needs logging. Only on a
-            // stale chain, except on a devnet, must it wait longer.
+            // Log nothing if signing is about to begin. After a start, a validator waits until a quorum has told it
+            // what it signed before (D-18). Here it has that quorum already. If its last block is old, though, it must
+            // wait some seconds more (except on a devnet), which is worth logging.
             _ if outlook.needs_no_answer() && (!is_stale || genesis.network == NetworkKind::Devnet) => {}
             (Some(reason), Signing::Disabled(_)) => {
                 tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")
@@ -274,8 +274,8 @@ impl ViewWriter {
     /// node first, or overtake the parent's on their way to the disk (D-1). A sum of final money would
     /// then have both the payment's outputs and the inputs of its parent.
     fn status(&mut self, report: Report) {
-        // A work list: deciding a payment releases its waiting children. Few payments have any, so `first` is kept
-        // outside the `Vec`, which then rarely allocates.
+        // Apply the report, and then those of any children that were waiting for this payment. Few payments have such
+        // children, so the first report stays outside the `Vec`, which then rarely allocates.
         let mut first = Some(report);
         let mut due = Vec::new();
         while let Some((txid, status, at)) = first.take().or_else(|| due.pop()) {
@@ -303,9 +303,9 @@ impl ViewWriter {
     }
 
     fn apply(&mut self, (txid, status, at): Report) {
-        // A block can report a transaction twice in a row: as final, and then as committed. The second report needs the
-        // time and cause of finality from the first. The pool entry normally keeps them, but the transaction may never
-        // have been in the pool, so `just_final` keeps them too.
+        // Start from what we already know of the transaction, so that its time and cause of finality are kept. That is
+        // normally in its pool entry. But a block can report a transaction that was never in the pool, first as final
+        // and then as committed. For that case, `just_final` holds the outcome of the first report.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
         let entry = self.view.pool.get_mut(&txid);
         let known = entry.as_ref().map(|entry| entry.outcome()).or(just_final);
@@ -321,7 +321,7 @@ impl ViewWriter {
             Status::Pending | Status::Contested(_) | Status::Committed(_) | Status::Rejected(_) => {}
         }
         let has_left = matches!(outcome.status, Status::Committed(_) | Status::Rejected(_));
-        // `entry` locks its shard of the pool. The closure consumes it, or `pool.remove` below would deadlock.
+        // Consume `entry` here to release its lock on the pool. Otherwise `pool.remove` below would deadlock.
         let entry = entry.and_then(|mut entry| {
             if has_left {
                 return None;
@@ -350,8 +350,8 @@ impl ViewWriter {
     fn finish(&mut self, txid: Txid, outcome: Outcome) -> bool {
         let is_expired = matches!(outcome.status, Status::Rejected(RejectReason::Expired));
         match self.view.outcomes.entry(txid) {
-            // A copy that arrives after its payment was rejected may wait for an unknown parent, and then expire. Keep
-            // the first outcome, which has the real reason.
+            // Do not overwrite an earlier outcome with "expired". A rejected payment may arrive again, wait for an
+            // unknown parent, and expire. The first outcome has the real reason for the rejection.
             Entry::Occupied(_) if is_expired => return false,
             Entry::Occupied(mut earlier) => *earlier.get_mut() = outcome,
             Entry::Vacant(place) => {

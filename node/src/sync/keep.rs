@@ -65,7 +65,7 @@ pub(crate) async fn keep_within(view: Arc<View>, retention: Option<Retention>, s
                 view.synced.load(Ordering::Relaxed).then_some(delta.state.height)
             }
             Ok(_) => continue,
-            // Events were missed, perhaps that of a block at which pruning was due, so prune anyway.
+            // We have missed events, perhaps including a block that should trigger pruning. So go on to prune anyway.
             Err(RecvError::Lagged(_)) => None,
             Err(RecvError::Closed) => return,
         };

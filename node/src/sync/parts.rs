@@ -80,10 +80,11 @@ impl<'a, T> Share<'a, T> {
 
     /// Returns the part and the piece to request next, `elapsed` after the first request.
     pub(super) fn next_piece(&mut self, elapsed: Duration) -> Option<(u8, u32)> {
-        // Drop parts that another peer has finished, or a dishonest peer could send pieces of one forever.
+        // Stop asking this peer for parts that another peer has completed. Otherwise, if this peer is dishonest, it
+        // could keep sending pieces of such a part forever.
         self.open.retain(|part, _| lock(&self.missing.parts).contains_key(part));
-        // Pieces cannot be checked until their part is complete. To bound the unchecked data, a peer that has sent many
-        // pieces is asked only for more of its longest part, until it has finished that.
+        // Once this peer's incomplete parts hold `SNAPSHOT_PIECES_MAX` pieces, request only more of the longest one. A
+        // part can be verified only when it is complete, so this limits the unverified data that we store.
         let has_room = self.open.values().map(|open| open.received).sum::<u32>() < SNAPSHOT_PIECES_MAX;
         let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part(elapsed))?;
         let open = self.open.entry(number).or_insert(OpenPart { pieces: None, received: 0, next: 0 });
@@ -101,9 +102,9 @@ impl<'a, T> Share<'a, T> {
     /// so we guess three times what has arrived. The outputs of a large genesis are all in one part.
     fn longest_part(&self, elapsed: Duration) -> Option<u8> {
         let (number, open) = self.open.iter().max_by_key(|(_, open)| open.received)?;
-        // The pieces in flight share the link's bandwidth, so the more we request, the later each arrives. Request only
-        // as many as will arrive within half the download's timeout. `Pipeline` limits the requests in flight too, but
-        // it may have sized its window on the short pieces of small parts, and would allow too many full ones.
+        // Request another piece only if all pieces in flight will still arrive within half the download's timeout. They
+        // share the link, so each further one delays the rest. The general limit on requests in flight (`Pipeline`) is
+        // not enough: it may have been measured on short pieces, and then allows too many full-size ones.
         let in_flight = open.next.saturating_sub(open.received);
         let piece_time = elapsed.checked_div(open.received)?;
         let ends_in_time =

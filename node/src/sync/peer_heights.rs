@@ -55,8 +55,8 @@ impl PeerHeights {
     pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
         let alone = is_own_quorum(&state.validators, view.validator);
         let is_caught_up = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
-        // If this validator's own journal is newer than its chain (`awaited_tip` is set), later blocks exist whatever
-        // the peers claim, so the node is not in sync (D-16).
+        // Do not count as in sync while this validator's journal is ahead of its chain (`awaited_tip` is not zero). The
+        // journal proves that later blocks exist, whatever the peers claim (D-16).
         let is_synced = is_caught_up
             && view.catch_up.awaited_tip.load(Ordering::Relaxed) == 0
             && view.catch_up.hold.load().is_none();
@@ -88,8 +88,8 @@ impl PeerHeights {
         if tip <= own && self.height() <= Some(own) {
             self.none_ahead_at = Some(now);
         } else if tip > own && is_first {
-            // `none_ahead_at` is the last time at which we seemed to have the newest block. A new peer that is ahead
-            // shows that our earlier peers may all have been behind like us, so that time cannot be trusted.
+            // Forget when we last seemed to have the newest block. This new peer is ahead of us, so the peers that we
+            // compared ourselves with may all have been behind too.
             self.none_ahead_at = None;
         }
     }

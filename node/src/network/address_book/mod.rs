@@ -303,8 +303,8 @@ impl AddressBook {
         let backoff = *known.backoff.insert(PeerBackoff::refusal(known.short_stays, now, chance));
         known.next_dial = None;
         known.is_wanted = false;
-        // A bootstrap address without a peer id, such as a DNS name, may also lead to other nodes that are not full. So
-        // if we lack peers, stop treating it as this peer's address, and schedule a separate dial of it.
+        // If we lack peers, detach from this peer any bootstrap address that names no peer id, and dial it separately.
+        // Such an address, for example a DNS name, may also lead to other nodes that have room for us.
         let released = known.given.extract_if(.., |given| lacks_peers && given.is_anonymous).collect();
         self.schedule_names(released, 0, Some(backoff.soon));
     }
@@ -329,8 +329,8 @@ impl AddressBook {
         if (has_no_address && !known.is_bootstrap()) || (is_given_up && known.weight == 0) {
             self.known.remove(target);
         } else if is_given_up {
-            // Stop redialling this validator's node, but keep its address. Announcements arrive only through peers, so
-            // a node that loses all of them could not learn the address again.
+            // Stop redialling this validator, but keep its address. We learn validators' addresses only from peers, so
+            // if we lost all our peers, we could not learn it again.
             known.is_wanted = false;
         }
         self.schedule_names(released, failures, next_dial);

@@ -137,9 +137,9 @@ impl LocalAddresses {
         } else if let Some(range) = private_range(observed)
             && !ip(remote).is_some_and(is_public)
         {
-            // The peer has a private address and sees us at one, so we share a private network and may dial addresses
-            // in it. The peer's address alone would not prove that: behind a container engine's gateway, peers from the
-            // internet seem to have private addresses too. But such peers see us at a public address.
+            // Allow dials into this private network: the peer has a private address and sees us at one, so we are both
+            // in it. The peer's address alone would not prove that. Behind a container's gateway, peers from the
+            // internet also seem to have private addresses, but they see us at a public one.
             self.ranges.insert(range);
             self.ranges.extend(ip(remote).and_then(private_range));
         }
@@ -243,8 +243,9 @@ impl LocalAddresses {
     /// Returns whether a newcomer believes a bootstrap address from the peer at `source` (N-44).
     pub(crate) fn believes_bootstrap(source: &Multiaddr, address: &Multiaddr) -> bool {
         let Some(peer) = split_peer(address.clone()).1 else { return false };
-        // If `source` is a DNS name, we cannot tell whether it is on a private network, so assume the public internet.
-        // A private `address` is then believed only if `source` is an IP address in the same private range.
+        // Judge `address` as a new node would that is on the public internet and knows only `source`. Such a node
+        // believes a private address only if `source` is an IP address in the same private range. A DNS name does not
+        // qualify, since it does not show which network it is on.
         let newcomer = Self { is_on_internet: true, ..Self::new(&[], std::slice::from_ref(source)) };
         !newcomer.believed(peer, vec![address.clone()], Some(source)).is_empty()
     }

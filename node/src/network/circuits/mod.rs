@@ -68,8 +68,8 @@ impl Circuits {
                 manager.book.own.circuits = self.reservations.circuits();
                 manager.publish_local_addresses();
             }
-            // This is a renewal. Honest relays grant reservations for a year, so this relay grants short ones. Each
-            // renewal can add to the swarm's list of our addresses, so drop the relay before it can fill our memory.
+            // Drop a relay when our reservation with it is renewed. Each renewal can add to the swarm's list of our
+            // addresses, so frequent ones could fill our memory. Honest relays grant reservations for a year.
             client::Event::ReservationReqAccepted { relay_peer_id, .. } => manager.drop_peer(relay_peer_id),
             _ => {}
         }
@@ -132,8 +132,9 @@ impl Circuits {
     /// Probes each guest periodically, and when its addresses change (N-40).
     fn probe_guests(&mut self, manager: &PeerManager, now: Instant) {
         for (peer, guest) in self.guests.iter_mut().filter(|(peer, _)| manager.is_validator(peer)) {
-            // Probe only the addresses that the validator lists in identify. Our address book may also have a working
-            // one from the genesis file, which would hide from the validator that its announced ones are wrong.
+            // Probe only the addresses that the validator itself lists in identify, since the probe is meant to tell it
+            // whether those work. A probe through another address, such as one from the genesis file, would succeed
+            // even if the listed ones are wrong.
             let mut addresses = manager.peers.get(peer).map(|known| known.listed.clone()).unwrap_or_default();
             addresses.retain(|address| manager.book.own.is_for_all(address));
             let is_due = now >= guest.next_probe || addresses != guest.probed;

@@ -41,8 +41,8 @@ pub(super) fn server(config: &NetworkConfig, is_enabled: bool) -> Behaviour {
     };
     let own = config.keypair.public().to_peer_id();
     let mut server = Behaviour::new(own, settings.circuit_src_per_peer(REQUESTS_BURST, REQUEST_INTERVAL));
-    // Fix the status before there are connections. libp2p sends a later change to the handlers of all connections, and
-    // panics in those that are themselves circuits.
+    // Enable or disable the relay now, before there are connections. libp2p would send a later change to the handler of
+    // every connection, and panic on connections that themselves run through a relay.
     server.set_status(Some(if is_enabled { Status::Enable } else { Status::Disable }));
     // libp2p's clients reject a reservation that names no address of the relay, so supply a placeholder. Validators
     // ignore it, and use the address at which they know the relay.

@@ -85,15 +85,15 @@ pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, O
 async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
-    // libp2p's request timeout does not end the fetch, since we repeat a request that fails. The limits that do end it
-    // are `piece_time` and `whole_time` below.
+    // Set a generous request timeout. It cannot end the fetch, because a failed request is repeated. The fetch is
+    // limited by `piece_time` and `whole_time` below.
     let config = Config::default().with_request_timeout(Duration::from_millis(DESCRIPTION_MS_MAX));
     let behaviour = Descriptions::new([(DESCRIPTION, ProtocolSupport::Outbound)], config);
     let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), transport::lazy_swarm_config());
     let dialled_at = Instant::now();
     let peer = connect(&mut swarm, address).await?;
-    // Allow a distant peer more time, with the handshake's duration as the measure. A handshake takes about two round
-    // trips, and the first piece about three on a new TCP connection.
+    // Extend the time limits for a distant peer in proportion to how long the handshake took. A handshake takes about
+    // two round trips, and fetching the first piece over a new TCP connection takes about three.
     let handshake = dialled_at.elapsed().min(Duration::from_millis(CONNECT_TIMEOUT_MS));
     let piece_time = Duration::from_millis(DESCRIPTION_PIECE_MS_MAX) + 2 * handshake;
     let whole_time = Duration::from_millis(DESCRIPTION_MS_MAX) + 10 * handshake;

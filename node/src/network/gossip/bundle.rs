@@ -30,7 +30,8 @@ impl Bundle {
         if self.is_empty() {
             return None;
         }
-        // The votes are already encoded, so encode their list by hand: a length of up to nine bytes, then each (W-1).
+        // Build the encoded list by hand, because the votes are already encoded. A list is its number of items, which
+        // takes up to nine bytes, followed by the items.
         let mut message = Vec::with_capacity(self.bytes.saturating_add(9));
         append(&(self.votes.len() as u64), &mut message);
         self.votes.drain(..).for_each(|vote| message.extend(vote));

@@ -158,9 +158,9 @@ impl Gossip {
     fn forward_payments(&self, main: &mut Gossipsub, manager: &PeerManager, message: &Waiting) {
         let validators = manager.validators.load();
         let (_, from, _) = message;
-        // If the sender has itself sent the payments to all our peers, forwarding would only add duplicates, so tell
-        // gossipsub to ignore the message. It then does not announce the message by IHAVE either, which is why the
-        // check covers all peers and not only the mesh.
+        // Do not forward the payments if their sender has already sent them to all our peers, since that would only add
+        // duplicates. The check covers peers outside the mesh too, because gossipsub does not announce an ignored
+        // message to them by IHAVE.
         let is_delivered = self.direct.have_payments(from, main.peer_protocol().map(|(peer, _)| peer), &validators);
         if is_delivered && !manager.needs_relays() {
             return report_verdict(main, message, Verdict::Ignore);
@@ -212,9 +212,9 @@ impl Gossip {
     fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
         let validators = manager.validators.load();
         let connected = validators.iter().filter(|peer| manager.peers.contains_key(peer));
-        // Only some releases send their proposals straight to all peers. A node that needs relayed votes may not be
-        // connected to the proposer, and then cannot tell whether it does. So such a node forwards every proposal. So
-        // does a node that relays votes, since its subscribers may not be connected to the proposer.
+        // Return false if we get votes through relays. We may then not be connected to the proposer, and cannot tell
+        // whether its release sends proposals straight to all peers. Do the same if we relay votes to other peers,
+        // since they may not be connected to the proposer.
         !manager.needs_relays()
             && manager.subscribers.count() == 0
             && validators.contains(from)
@@ -298,7 +298,8 @@ impl Gossip {
         let unpacked = self.short_votes.unpack(&manager.validators.load(), peer, message, now);
         match unpacked {
             Unpacked::Bundle(bundle) => return Some(bundle),
-            // A failed send needs no retry: it only loses votes, and the engine requests those (F-6).
+            // Ask the peer for a bundle in full, or answer such a request. A failed send needs no retry: it only loses
+            // votes, and the engine requests missing votes by itself (F-6).
             Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
             Unpacked::OverQuota => {
                 self.counters.gossip_dropped.inc();

@@ -124,7 +124,7 @@ impl Relay {
         for feed in &mut self.feeds {
             let is_wanted = manager.subscribers.peers().any(|peer| feed.serves(manager, peer));
             for message in feed.add(if is_wanted { votes } else { &[] }, now) {
-                // Ignore a failure: it means that no subscriber can take the message, and they request votes they miss.
+                // Ignore a failure to send, since subscribers request the votes that they miss.
                 let _ = publish_to(gossipsub, &self.topic, message, |peer| feed.serves(manager, peer));
             }
         }

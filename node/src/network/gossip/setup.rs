@@ -118,8 +118,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
             .history_gossip(1)
             .duplicate_cache_time(Duration::from_secs(1));
     } else {
-        // A node keeps 6 to 12 peers in its mesh, and adds more only when it has fewer than 6. So a message is sure to
-        // reach everyone directly only in a network of up to seven nodes. Among a hundred it takes two or three hops.
+        // Keep 6 to 12 peers in the mesh. gossipsub adds peers only when there are fewer than 6, so the mesh is sure to
+        // hold all other nodes only in a network of up to seven. With a hundred, a message takes two or three hops.
         config.mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
         // Send IHAVE to six peers outside the mesh, instead of gossipsub's default of a quarter of all. With 256 peers,
         // the lists of ids would outweigh the messages. A node requests what it misses (N-13).

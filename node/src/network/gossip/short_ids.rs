@@ -131,8 +131,8 @@ impl ShortIds {
         let (epoch, ids, signature): (Epoch, Vec<u8>, Signature) = decode(body, BATCH_BYTES_MAX).ok()?;
         let mut rest = ids.as_slice();
         let mut found = Vec::new();
-        // An unknown id makes this bundle fail, but read on anyway: later entries may carry full values, which must be
-        // remembered because the next bundles name them by short ids.
+        // Read all entries, even after a short id that we cannot resolve has made this bundle unusable. Later entries
+        // may carry a txid in full, and we must remember it, because later bundles refer to it only by its short id.
         while found.len() <= VOTES_PER_BATCH_MAX
             && let Some((&first, tail)) = rest.split_first()
         {

@@ -123,8 +123,8 @@ impl PeerManager {
         }
         let is_unproven = gone.proof == Proof::Missing || gone.slot != Slot::Held;
         match departure {
-            // Forget an inbound stranger that had no slot or was never reached by a dial. If we redialled such peers,
-            // an attacker could make us dial just by connecting and leaving.
+            // Forget a stranger that dialled us, unless it got a slot and we have reached it by a dial of our own. If
+            // we redialled every such peer, an attacker could make us dial just by connecting and leaving.
             _ if gone.is_uninvited() && is_unproven && !self.book.is_wanted(&id) => self.book.forget_inbound(&id),
             _ if gone.ready && self.is_fellow_validator(&id) => self.book.lost(id, now, chance),
             _ if self.is_fellow_validator(&id) => self.book.failed(&target, false, now, chance),

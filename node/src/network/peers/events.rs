@@ -22,8 +22,8 @@ impl PeerManager {
         }
         self.config.peer_rules.connected(id);
         match self.peers.get(&id) {
-            // A direct connection has arrived from a peer that is connected through a relay circuit. Close both. The
-            // two sides redial, and the direct dial wins, because a dial through a relay delays its handshake (N-39).
+            // The peer is connected through a relay, and now also directly. Close both connections to get rid of the
+            // relayed one. Both sides then redial, and the direct dial wins, since relayed dials are delayed (N-39).
             Some(peer) if peer.is_relayed() && !endpoint.is_relayed() => self.actions.push_back(Action::Disconnect(id)),
             Some(_) => {}
             None => {
@@ -42,8 +42,8 @@ impl PeerManager {
     /// Handles the end of one of several connections with a peer.
     pub(crate) fn on_closed(&mut self, id: PeerId, link: ConnectionId) {
         if self.peers.get_mut(&id).is_some_and(|peer| peer.remove_link(link)) {
-            // The peer has replaced a dead connection. gossipsub sends subscriptions only on the first connection, so
-            // the peer lacks ours, and only a full reconnect makes gossipsub send them again (N-38).
+            // The closed connection was dead, and the peer has made a new one. Close that too, to force a fresh start.
+            // gossipsub sends our subscriptions only on a first connection, so the peer would never get them (N-38).
             self.actions.push_back(Action::Disconnect(id));
         }
     }
@@ -63,9 +63,9 @@ impl PeerManager {
         let feed = self.upstreams.feed_of(&id);
         if feed.is_some() && gone.role == Role::Validator && !gone.links.are_silent(now) {
             self.upstreams.retired_feed = feed;
-            // This validator relayed votes to us and still answered pings, so it has hung up in good order, and no
-            // votes were lost before that. Tell the driver at once. If the driver saw first that the peer is gone, it
-            // would report that this node may have missed votes (P-10).
+            // Tell the driver at once that this validator has stopped relaying votes to us without losing any. It
+            // answered pings until the end, so it closed the connection in good order. If the driver only saw the peer
+            // disappear, it would report that we may have missed votes (P-10).
             self.publish_position(now);
         }
         self.upstreams.interrupt(&id);
@@ -107,15 +107,15 @@ impl PeerManager {
         peer.is_hidden = info.listen_addrs.is_empty() || self.extras.reserved.contains(&id);
         match &mut peer.slot {
             _ if peer.handshake >= Handshake::Requests => {}
-            // A peer without a slot may stay only briefly. Restart that time now that it has identified itself, since a
-            // peer with a slow link has spent much of it on the handshake.
+            // A peer for which we have no free slot may stay only for `VISIT`. Restart that timer now, since on a slow
+            // link the handshake has used up much of it.
             Slot::Temporary { until } => *until = now + VISIT,
             _ if peer.inbound => {}
             _ => {
                 self.seeking.searches.reset();
-                // Our dial has succeeded, but we had a working peer before and still got too few votes or no blocks.
-                // The chain may have halted, and then every node would keep dialling in vain. So back off before the
-                // next dials. `seek_paths` resets the backoff once we have enough peers and blocks arrive.
+                // Back off before the next dials if we lack votes or blocks although we already had another working
+                // peer. The cause may be a halted chain, and then all nodes would keep dialling in vain. `seek_paths`
+                // resets the backoff once we have enough peers and blocks arrive.
                 if is_fruitless {
                     self.seeking.answers.begin(now, self.rng.random());
                 }
@@ -153,8 +153,8 @@ impl PeerManager {
         for (id, peer) in &mut self.peers {
             if peer.becomes_ready(now) {
                 self.actions.push_back(Action::Report(Event::PeerReady(*id)));
-                // A validator gossips its address again when it gets its first peer, since nobody could hear it while
-                // it had none. It also does so for a peer of an earlier release, which learns it only by gossip.
+                // If we are a validator, gossip our address again. Our first peer needs that, since nobody heard us
+                // while we had no peers. So does a peer of an earlier release, which learns addresses only by gossip.
                 if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
                     self.extras.handles.greetings.need_gossip();
                 }

@@ -53,9 +53,9 @@ impl PeerManager {
             self.actions.push_back(Action::Greet(id));
             self.actions.extend(state.wants_announcements.then_some(Action::SendAnnouncements(id)));
         }
-        // A peer that relays votes to us changes `feed` whenever it may have missed some itself. A rise in `hops`, its
-        // distance from the validators, means the same: it has lost its route, and the new one may be a loop through
-        // us. In both cases we can no longer assume that it has passed on every vote.
+        // Stop assuming that this peer has relayed every vote to us if its `feed` has changed or its `hops` have grown.
+        // The peer changes `feed` whenever it may have missed votes. More hops mean that it has lost its route to the
+        // validators, and its new route may be a loop through us.
         let is_longer = |before: LinkState| state.hops.unwrap_or(u8::MAX) > before.hops.unwrap_or(u8::MAX);
         if before.is_some_and(|before| before.feed != state.feed || is_longer(before)) {
             self.upstreams.interrupt(&id);
@@ -73,16 +73,16 @@ impl PeerManager {
         let undecided: Vec<_> =
             self.peers.iter().filter(|(_, peer)| is_undecided(peer)).map(|(id, peer)| (peer.connected, *id)).collect();
         let is_lean = !self.is_validating() && !self.subscribers.peers().any(|peer| self.is_validator(peer));
-        // The peers that relay votes to us (upstreams) also pass on all other gossip, so we can leave the gossipsub
-        // mesh. But rejoining takes 20 s, so leave only if we always need upstreams: as a non-validator in a network
-        // with too many validators to connect to all.
+        // Leave the gossipsub mesh once a peer relays votes to us, since that peer passes on all other gossip too.
+        // Rejoining takes 20 s, so leave only if we need relays permanently. That is the case if we are no validator,
+        // and there are too many validators to connect to all (`is_distant`).
         let is_off_mesh = self.is_distant() && self.upstreams.peers().any(|id| self.upstreams.feed_of(&id).is_some());
         let breaks = self.extras.handles.reception.breaks();
         let mut due = Vec::new();
         for (id, peer) in self.peers.iter().filter(|(_, peer)| tells(peer) && peer.takes_part_in_gossip()) {
-            // A node with no free slot evicts one of its peers for a newcomer that reports few other paths, that is,
-            // peers that deliver votes. If we dial several such nodes at once, each would evict a peer for us. So count
-            // as paths our earlier outbound connections that still wait for a slot.
+            // Tell the peer how many other peers deliver votes to us. Inflate that number by our earlier outbound
+            // connections that are still waiting for a slot. A low number asks a peer without a free slot to evict
+            // another node for us, and we do not want several peers to do that at once.
             let earlier = undecided.iter().filter(|other| **other < (peer.connected, *id)).count();
             let others = paths - usize::from(peer.is_path()) + earlier;
             let state = LinkState {

@@ -88,9 +88,9 @@ impl Links {
         if self.0.iter().any(is_dead) {
             return Some(CloseConnection::All);
         }
-        // Two connections made at about the same time come from simultaneous dials, so one is closed below. If a
-        // working connection is joined by another much later, a second node is using the peer's key. Then close
-        // neither, so that the second node cannot displace the first (N-38).
+        // Close a duplicate only if both connections were made at about the same time, by simultaneous dials. A much
+        // later connection beside a working one means that a second node is using the peer's key. Keep both in that
+        // case, so that the second node cannot displace the first (N-38).
         let has_overlapped = newest.since.saturating_duration_since(older.since) <= OVERLAP_MAX;
         if !has_overlapped || !is_long_ago(newest.since) {
             return None;

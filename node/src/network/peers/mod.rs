@@ -212,9 +212,9 @@ impl PeerManager {
     }
 
     fn choose_upstreams(&mut self, now: Instant) {
-        // A validator that is unresponsive or has no slot for us will deliver no votes, so we need other peers to relay
-        // them. Remember that for a few seconds after its connection ends, because the validator directory, which then
-        // asks for relays (`relay_needs`), takes up to a second to notice that it is gone.
+        // Note the time whenever a connected validator is unresponsive or has no slot for us. We get no votes from it,
+        // so `needs_relays` then asks other peers to relay them. Keep the note for a few seconds, because the regular
+        // check for missing validators takes up to a second to notice that the connection has ended.
         let is_doubtful = |peer: &Peer| peer.is_frozen(now) || peer.state.is_some_and(|state| state.is_full);
         self.doubted_at.take_if(|at| now >= *at + VISIT);
         if self.peers.values().any(|peer| peer.role == Role::Validator && is_doubtful(peer)) {
@@ -229,7 +229,8 @@ impl PeerManager {
             subscribers: &self.subscribers,
             nearest_path: self.peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min(),
             height: self.extras.handles.reception.height(),
-            // Votes may pause between blocks, and the first block of an epoch may come one interval late (B-5).
+            // Allow a relay two block intervals of silence, plus a margin. There may be no votes between blocks, and
+            // the first block of an epoch may come one interval late (B-5).
             silence_timeout: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
             now,
         };

@@ -72,10 +72,9 @@ impl PeerManager {
             self.seeking.lost.clear();
         }
         let is_urgent = lacks_peers && self.seeking.answers.is_over(now);
-        // Validators have too few slots for all the nodes that only follow the chain. So in a large network, a follower
-        // that gets votes and blocks keeps two of the validators that it has dialled, and closes the `spare` others. A
-        // node with reserved peers keeps them all: it may be the sentry of a hidden validator, whose connections to
-        // other validators run through ours.
+        // Count the connections to validators that we can give up (`spare`). In a large network, validators have too
+        // few slots for all other nodes, so a non-validator that gets votes and blocks keeps only two. Give up none if
+        // we have reserved peers: we may be the sentry of a hidden validator, which reaches the others through us.
         let spares_validators = is_content && self.is_distant() && self.extras.reserved.is_empty();
         let all_paths = || self.peers.values().filter(|peer| peer.is_path());
         let validators = all_paths().filter(|peer| peer.role == Role::Validator && !peer.inbound).count();
@@ -99,8 +98,8 @@ impl PeerManager {
         self.dial_anchors(is_urgent, now);
         self.search(paths < PEERS_WANTED, now);
 
-        // If enough peers deliver votes, one that delivers none may be closed at once. If too few do, all validators
-        // may be down, and a new peer would be no better. So then replace only one peer per `PATIENT_INTERVAL`.
+        // Decide whether we may close a peer that delivers no votes. If enough others deliver, we always may. Otherwise
+        // close only one per `PATIENT_INTERVAL`: the validators may all be down, and a new peer would be no better.
         let may_replace = paths >= PEERS_WANTED || (spare == 0 && self.seeking.replace_at <= Some(now));
         let has_source = self.extras.handles.reception.sources().is_some_and(|sources| !sources.relays.is_empty());
         let is_surplus = |id: &PeerId, peer: &Peer| match peer.hops {
@@ -112,7 +111,8 @@ impl PeerManager {
             None => may_replace,
         };
         let has_too_many = spare > 0 || (room == 0 && outbound > PEERS_WANTED);
-        // A validator closes no surplus connection, since any may carry its circuits to other validators (N-39).
+        // Close the worst surplus peer, unless we are a validator. Any peer of a validator may be the relay through
+        // which it reaches other validators (N-39).
         if has_too_many && self.config.discovery && !self.is_validating() {
             let old =
                 self.peers.iter().filter(|(_, peer)| is_outbound(peer) && !peer.is_younger_than(SURPLUS_AGE_MS, now));
@@ -188,8 +188,8 @@ impl PeerManager {
             let is_anchor = if self.is_validator(&it.peer) { is_follower } else { is_urgent && it.is_entrance };
             is_anchor && self.may_dial(&it.peer, is_urgent, now)
         });
-        // If the dial is urgent, break ties by a random draw that favours heavy validators. While the chain runs, two
-        // thirds of the weight are online, so a heavy validator is more likely to answer.
+        // Break ties by a random draw. If the dial is urgent, favour validators with more voting weight. While the
+        // chain runs, two thirds of the weight are online, so those validators are more likely to answer.
         let best = anchors.min_by_key(|it| {
             let weight = if is_urgent { it.weight.max(1) } else { 1 };
             let draw = (u128::from(self.tie_breaker(&it.peer)) << 64) / u128::from(weight);

@@ -143,8 +143,8 @@ impl Peer {
     /// Creates a peer with the address and direction of its first connection.
     pub(super) fn new(endpoint: &ConnectedPoint, role: Role, tie_breaker: u64, now: Instant) -> Self {
         let address = address_of(endpoint).clone();
-        // A successful dial proves that anyone can reach the peer, except over QUIC from our listening port. If both
-        // sides dial that way at once, they punch a hole through their NATs that works only for them.
+        // Take our successful dial as proof that anyone can reach the peer, unless we dialled over QUIC from our
+        // listening port. Such a dial may have succeeded by hole punching, which opens the peer's NAT only for us.
         let is_proof = matches!(endpoint, ConnectedPoint::Dialer { port_use, .. } if *port_use == PortUse::New || !is_quic(&address));
         Self {
             address,

@@ -14,9 +14,9 @@ impl PeerManager {
         self.publish_peers();
         self.publish_bootstrap();
         self.extras.handles.proven_peers.store(Arc::new(self.book.proven()));
-        // Detect a second node that uses our network key. gossipsub sends its subscriptions only on the first
-        // connection with a peer id, so peers that are connected to that node send us none. Suspect this if such mute
-        // peers outnumber the working ones. Count only outbound peers, since anyone can connect to us.
+        // Suspect that a second node uses our network key if the peers that never send us gossipsub subscriptions
+        // outnumber the working ones. A peer sends them only on its first connection with a peer id, so we get none if
+        // the other node connected first. Count only peers that we dialled, since anyone can connect to us.
         let working = self.peers.values().filter(|peer| !peer.inbound && peer.takes_part_in_gossip()).count();
         self.extras.is_id_in_use.store(self.book.always_mute() > working, Ordering::Relaxed);
     }

@@ -158,8 +158,8 @@ impl InboundSlots {
             (Some((.., admitted)), _) if taken < self.capacity => assign(peers, &admitted, Slot::Held),
             (Some((mut newcomer, _, admitted)), Some((holder, evicted))) => {
                 let subnet_of = |id| peers.get(id).map(|peer| subnet(&peer.address));
-                // Peers are ranked by how many slot holders share their subnet. If the evicted peer is one of the
-                // newcomer's neighbours, do not count it, since it will be gone after the swap.
+                // A peer ranks worse the more slot holders share its subnet. Leave the peer to be evicted out of the
+                // newcomer's count, since it will be gone after the swap.
                 newcomer.neighbours =
                     newcomer.neighbours.saturating_sub(usize::from(subnet_of(&admitted) == subnet_of(&evicted)));
                 if newcomer >= holder {
@@ -181,8 +181,8 @@ fn victim(peers: &Peers, subscribers: &Subscribers, safe: usize, crowds: &Crowds
     let exposed = holders.into_iter().enumerate().filter_map(|(seniority, (id, peer))| {
         let reasons = Dispensability::of(peer, crowds, now);
         let is_safe = seniority < safe && !reasons.is_unidentified && reasons.penalty == 0;
-        // Among equals, keep peers that get their votes from this node. Break remaining ties randomly: if the newest
-        // peer always lost, all full nodes would evict the same one.
+        // Among equals, keep peers that get their votes from this node. Break remaining ties randomly. If the newest
+        // peer always lost, every node without a free slot would evict the same one.
         (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.tie_breaker, *id))
     });
     exposed.max().map(|(reasons, .., id)| (reasons, id))

@@ -163,8 +163,8 @@ impl Upstreams {
             let Some(peer) = peers.get_mut(&upstream.peer).filter(|peer| peer.is_lasting()) else { return false };
             let is_silent = own.now >= peer.delivered_at.max(upstream.since) + own.silence_timeout;
             if is_silent {
-                // The peer may be silent only because the chain has halted. One block since its last votes proves
-                // nothing, since those votes may have decided it. A second block shows that it withheld votes.
+                // Blame the peer for withholding votes only if we have gained two blocks since it last sent any. With
+                // no new block, the chain may have halted. A single block may have been decided by those last votes.
                 peer.silence = Some(Silence { noticed: own.now, has_withheld: own.height > upstream.height + 1 });
                 peer.hops = peer.hops_at(own.now);
             }
@@ -185,10 +185,10 @@ impl Upstreams {
             None => lacks_route && self.is_choosy(peers, own),
             Some((best, _)) if best.faults < worst.faults => true,
             Some((best, new)) => {
-                // Replace a working upstream only if we cannot miss votes by it: either the driver already trusts the
-                // other upstream to deliver them all, or it does not trust this one anyway. If we relay votes
-                // ourselves, our distance to the validators must not grow either, since our subscribers would take that
-                // as a sign of lost votes.
+                // Replace this upstream (a peer that relays votes to us) with a better one only if that loses no votes.
+                // That holds if we can rely on the other upstream for all votes, or could not rely on this one anyway.
+                // If we relay votes ourselves, the swap must also not add a hop to our route from the validators. Our
+                // subscribers would take a longer route as a sign of lost votes.
                 let is_covered = own.sources.contains(&other) || !own.sources.contains(&id);
                 let hops = |id| peers.get(&id).and_then(|peer| peer.hops).unwrap_or(HOPS_MAX);
                 let is_longer = hops(new).min(hops(other)) > hops(id) && !own.is_root;
@@ -220,9 +220,9 @@ impl Upstreams {
         for upstream in &mut self.list {
             let Some(peer) = peers.get(&upstream.peer) else { continue };
             let is_serving = peer.hops.is_some() && peer.state.is_some_and(|state| state.feed.is_some());
-            // Giving an upstream a `feed` number tells the driver that it can rely on it for all votes. Any peer can
-            // claim to relay, so wait until votes have arrived from it. A validator's claim is enough, since no
-            // stranger can fake its identity, unless it has recently failed to deliver.
+            // Give the peer a `feed` number, which makes the driver rely on it for all votes, only once it has
+            // delivered some. Any peer could claim to relay votes. Take a validator at its word, since its identity
+            // cannot be faked, unless it has recently failed to deliver.
             let is_proven =
                 peer.delivered_at > upstream.since || (peer.role == Role::Validator && peer.silence.is_none());
             if !is_serving {
@@ -252,8 +252,8 @@ impl Upstreams {
 
 /// Ranks a peer as the upstream beside `other`.
 fn rank(peer: &Peer, other: Option<&Peer>, own: &Situation<'_>) -> Rank {
-    // A peer of an earlier release does not say whether it is busy. It relays votes to every validator but to only 32
-    // other nodes, so assume that it is busy unless we are a validator.
+    // A peer of an earlier release does not report whether it has capacity to relay votes. Such a peer serves every
+    // validator but only 32 other nodes, so assume that it is busy unless we are a validator.
     let is_busy = peer.state.map_or(!own.is_validating, |state| state.offer == Offer::Busy);
     let other_subnet = other.and_then(|other| subnet(&other.address));
     Rank {

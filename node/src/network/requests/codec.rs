@@ -77,9 +77,9 @@ impl request_response::Codec for BytesCodec {
         let gains_time = || {
             let permit =
                 self.sent.as_ref().and_then(|(id, transfer)| transfer.received(*id, Instant::now().into_std()));
-            // Each chunk that arrives extends the deadline, if it gets a permit from the memory budget for incomplete
-            // responses. After one refusal, never extend it again. Otherwise a slow peer could make us hold, for a long
-            // time, chunks that the budget does not count.
+            // Extend the deadline for each chunk that fits the memory budget for incomplete responses. Once a chunk
+            // does not fit, never extend it again. Otherwise a slow peer could make us hold memory beyond the budget
+            // for long.
             self.sent.take_if(|_| permit.is_none());
             permits.extend(permit);
             self.sent.is_some()
@@ -108,7 +108,7 @@ impl request_response::Codec for BytesCodec {
         for piece in bytes.chunks(PROGRESS_BYTES * steps as usize) {
             by(Instant::now() + STEP_TIME * steps, io.write_all(piece)).await?;
             if let Some(transfer) = &long {
-                // The piece may still be in the socket's buffer and delay pings, so excuse failed pings for a while.
+                // Excuse this peer's failed pings for a while, since pings may be queued behind the data just written.
                 transfer.set_busy(Instant::now().into_std() + STEP_TIME * steps);
             }
         }

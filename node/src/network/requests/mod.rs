@@ -162,8 +162,8 @@ impl Requests {
                 let Sent { id, .. } = self.outbound.done(request_id)?;
                 Some(Event::RequestFailed { id, failure: failure(&error) })
             }
-            // An answer has been sent or has failed, so the peer's next queued request may start. A request that failed
-            // before we answered it needs no cleanup here, since `on_tick` removes it.
+            // We have finished answering a request, successfully or not, so start the peer's next queued request. If
+            // the request failed before we had answered it, `on_tick` removes it later.
             Exchange::InboundFailure { peer, .. } | Exchange::ResponseSent { peer, .. } => {
                 self.next_in_backlog(manager, peer)
             }

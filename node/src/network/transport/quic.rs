@@ -68,7 +68,7 @@ impl Transport for Quic {
     }
 
     fn dial(&mut self, address: Multiaddr, options: DialOpts) -> Result<Self::Dial, TransportError<Self::Error>> {
-        // Creating the dial sends nothing until it is polled, so the sleep below really gives TCP a head start.
+        // The dial sends nothing until it is polled. So it can be created here, and still wait for `TCP_HEAD_START`.
         let dial = match (&mut self.dialler, options.role, options.port_use) {
             (Some(dialler), Endpoint::Dialer, PortUse::New) => {
                 dialler.dial(address, DialOpts { port_use: PortUse::Reuse, ..options })?

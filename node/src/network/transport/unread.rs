@@ -64,8 +64,8 @@ impl<T> Metered<T> {
             if let Some(pause) = pause {
                 ready!(pause.as_mut().poll(cx));
             }
-            // Frame headers and the data of dropped streams are counted at the socket, but never read from a stream.
-            // Let the count decay with time, or these bytes would add up and block the connection forever.
+            // Reduce the count of unread bytes as time passes. The count includes frame headers and the data of dropped
+            // streams, which nobody reads. These bytes would otherwise add up and block the connection forever.
             let waited = std::mem::replace(forgiven_at, Instant::now()).elapsed();
             let waited_ms = usize::try_from(waited.as_millis()).unwrap_or(usize::MAX);
             let rest = self.unread.release(waited_ms.saturating_mul(UNREAD_BYTES_FORGIVEN_PER_MS));

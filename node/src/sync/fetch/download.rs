@@ -148,8 +148,9 @@ impl Download {
                 return Ok(());
             }
             self.check_needed()?;
-            // A dishonest peer could send pieces of one part forever, so give up if no part is completed within
-            // `part_time`. Give up sooner if even the pieces stop coming, or if peers have deleted this snapshot.
+            // Give up if no part of the snapshot is completed within `part_time`, since a dishonest peer could keep
+            // sending data for one part forever. Give up sooner if no data arrives, or if peers have deleted this
+            // snapshot.
             if missing != last_missing {
                 last_missing = missing;
                 last_part_at = Instant::now();

@@ -103,16 +103,17 @@ impl Fetcher {
         while view.catch_up.hold.load().is_none() {
             let height = view.state.load().height;
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
-            // A node can be stuck without being far behind: peers that started from a snapshot lack all earlier blocks.
-            // `lacks_source` means that every peer that is ahead has said that it lacks our next block.
+            // Count the time for which we are stuck at one height, either far behind or with `lacks_source` set. That
+            // flag means that all peers ahead of us lack our next block, as happens if they started from a snapshot.
             let lacks_source = view.catch_up.lacks_source.load(Ordering::Relaxed);
             if height != last_height || !(view.is_far_behind() || lacks_source) {
                 last_height = height;
                 waiting_since = Instant::now();
                 view.catch_up.lacks_room.store(false, Ordering::Relaxed);
             }
-            // Before resorting to a snapshot, wait `blockless_max`, which is longer than any block request takes. If
-            // all peers have said that they lack the block, there is no request to wait for, so half is enough.
+            // Fall back to a snapshot after `blockless_max` without a new block, which is longer than a block request
+            // can take. If all peers have said that they lack the block, there is no request to wait for, so wait half
+            // as long.
             let time_limit = if lacks_source { self.blockless_max / 2 } else { self.blockless_max };
             let needs_snapshot = (is_new && view.is_far_behind()) || waiting_since.elapsed() >= time_limit;
             if !needs_snapshot {

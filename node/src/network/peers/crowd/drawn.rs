@@ -179,8 +179,8 @@ impl Trial {
             let before = changes(self);
             self.run(1);
             let is_calm = changes(self) == before && self.waiting.iter().all(|seconds| *seconds == 0);
-            // A follower that no votes can reach keeps replacing the peers that should relay them. That is expected, so
-            // while there is such a follower, changes do not keep the network from counting as settled.
+            // Count a second as steady if nothing has changed. Ignore changes while votes cannot reach some follower,
+            // since such a follower is expected to keep replacing the peers that should relay votes to it.
             let has_votes = self.followers().iter().all(|node| self.world.nodes[*node].hops.is_some());
             steady = if is_calm || (!has_votes && self.waiting.iter().all(|seconds| *seconds == 0)) {
                 steady + 1

@@ -337,8 +337,9 @@ impl World {
                 };
                 self.nodes[node].manager.on_identified(id, &info, now);
                 Topic::ALL.iter().for_each(|_| self.nodes[node].manager.on_subscribed(id, now));
-                // Release 0.5.0 cannot ask a peer for stored announcements. Instead, connecting makes the validators
-                // gossip theirs anew, which is modelled by delivering them at once.
+                // If either node runs release 0.5.0, deliver the validators' address announcements at once. That
+                // release has no request for them. In a real network, the new connection makes the validators gossip
+                // them again.
                 if self.nodes[peer].kind.is_old || self.nodes[node].kind.is_old {
                     self.receive(node, peer, Message::Announcements);
                 }
