@@ -66,8 +66,8 @@ fn is_of_chain(
     let CommittedBlock { block, commit } = copy;
     let header = &block.header;
     let network = genesis.hash();
-    // The copy's hash must be in the ledger's index. If the node started from a snapshot, that snapshot's block is not
-    // indexed, so compare it with the last of the headers that were stored with the snapshot.
+    // Accept the copy only if its hash is in the ledger's index of blocks. If the node started from a snapshot, the
+    // snapshot's block is not in that index, so also accept a match with the header saved from the snapshot.
     let is_known = StoreFile::Ledger.read(|| {
         let is_indexed = ledger.height_of(&header.hash())? == Some(header.height);
         let is_last = |path: Vec<_>| path.last().is_some_and(|last: &SignedHeader| last.header == *header);

@@ -48,9 +48,9 @@ impl Budget<'_> {
                 rows_bytes: published.overlay().base().block_rows_bytes(),
                 shortage_bytes: DISK_FREE_BYTES_WARNED.saturating_sub(free_bytes),
             };
-            // Index rows of pruned blocks count against the budget until a sweep deletes them, so sweep before pruning
-            // more. Skip that if the disk is too full to wait, or if the stored chain has a gap: the sweep would also
-            // delete the rows of the blocks that are kept below the gap (D-28).
+            // Delete the index rows of blocks that are already pruned: they count against the budget, so this may spare
+            // further blocks. Skip that if the disk is too full to wait. Also skip it if the stored chain has a gap,
+            // since it would delete the rows of the blocks that are still kept below the gap (D-28).
             let has_gap = blocks.kept().ranges().count() > 1;
             if usage.cut(self.bytes).is_some() && usage.shortage_bytes == 0 && !has_gap {
                 sweep_waiting(published, blocks.first(), stopped)?;

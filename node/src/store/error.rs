@@ -309,7 +309,7 @@ impl StoreError {
         match self {
             Self::Corrupt { file, .. } => Some(*file),
             Self::Io { what: READ_BLOCK, .. } => Some(StoreFile::Blocks),
-            // Only a file of an earlier version may be rebuilt. A repair would destroy a newer program's valid file.
+            // Count a file from an older release as damaged, but not a newer one: a repair would destroy valid data.
             Self::OtherVersion { file, found, supported } if found < supported => Some(*file),
             Self::Ledger(error) => error.damaged(),
             _ => None,
@@ -371,7 +371,7 @@ impl StoreFile {
                 "use the program that wrote it, and keep the file: it protects the validator from signing twice"
             }
             Self::Journal => "use the program that wrote it, or run `timed db repair` to rebuild this file",
-            // A start rebuilds an outdated ledger if it has all blocks. If it refuses one, only a new sync helps.
+            // Advise a new sync. The node rebuilds an old-format ledger by itself, and fails only if it lacks blocks.
             Self::Blocks | Self::Ledger => {
                 "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
             }

@@ -36,8 +36,8 @@ impl OpenFile {
     /// Watches a file that belongs at `path`, and was just opened as `name`.
     pub(super) fn new(file: File, path: &Path, name: &Path) -> Self {
         let id = file.metadata().ok().as_ref().and_then(file_id);
-        // Some file systems have no file ids, or give an open file another id than its path. Moves cannot be detected
-        // there. But if `name` does not exist, the file was deleted just now, and that must still be reported.
+        // Turn off the detection of moves if the file system has no file ids (inodes), or reports different ones for
+        // the open file and its path. Leave it on if `name` is missing: that is a deletion, and must be reported.
         let is_anonymous =
             name.metadata().is_ok_and(|named| file_id(&named).is_none_or(|named| id.is_some_and(|id| id != named)));
         Self { file, path: anchored(path), id, is_anonymous }

@@ -230,8 +230,8 @@ impl ChainReader {
         if self.known_from() <= Height(1) {
             return Ok(Some(0));
         }
-        // The first stored block may be a snapshot's, which is not indexed, but all later ones are. Block times rise
-        // with the height (B-5), so its time is the bound.
+        // Return the time of the first stored block. That block is not indexed if it came with a snapshot, but all
+        // later ones are, and they have later times (B-5).
         StoreFile::Ledger.read(|| self.ledger().base().first_block_ms())
     }
 
@@ -268,7 +268,8 @@ impl ChainReader {
     ) -> Result<Vec<SignedHeader>, StoreError> {
         loop {
             let begin = self.first_block();
-            // Use the latest ledger: a pinned one lacks the headers that stand in for blocks pruned since.
+            // Read the latest ledger, not this reader's view of it. Pruning saves the headers that a path needs in the
+            // ledger, and an older view would lack those of blocks pruned since.
             let ledger = self.published.overlay().clone();
             let path = self.skips.path_to(height, first, checkpoint, &ledger, |height| self.blocks.block(height));
             // Retry if blocks were pruned meanwhile; the ledger now has headers in their place.

@@ -58,8 +58,8 @@ impl Remains {
             let cause = "it is missing; bring back the node's blocks, or run the node until it has fetched them";
             return Err(files.fault(written.last.next(), cause));
         }
-        // The replay may write a checkpoint, so stop at the blocks that the journal has certainly recorded. If the
-        // checkpoint were further, the next start would take the journal for an old copy (D-16).
+        // Replay only the blocks that are certainly in the write-ahead log, since the replay may write the ledger to
+        // disk. If the ledger were ahead of the log, the next start would take the log for an old copy (D-16).
         let recorded = base.blocks(files, written.recorded(base.height()))?;
         let replayed = Some(replay(Base::of(&database)?, &recorded, &genesis.params)?);
         let (file, (ledger, state)) = match replayed.filter(|(ledger, _)| ledger.tip() == recorded.tip()) {

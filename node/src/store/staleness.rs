@@ -126,8 +126,8 @@ pub(crate) fn staleness(
             return Some(Stale::Blocks);
         }
         let blocks = base.blocks(files, written.last).ok()?;
-        // Checking our precommits needs the validator sets of the last blocks. After a crash, the ledger's file lacks
-        // those, so replay the blocks above its checkpoint.
+        // If the blocks must be searched for our precommits, replay the latest ones into the ledger first. The search
+        // needs their validator sets, which the ledger on disk may lack after a crash.
         let needs_epochs = extent.is_newer_than(head.tip) && extent.may_outrun(history) && base.height() < written.last;
         let ledger = if needs_epochs { replay(base, &blocks, &params()?).ok()?.0 } else { Overlay::new(base) };
         judge(history, None, Some(StoredChain { extent, blocks: &blocks, ledger: &ledger })).ok()?
@@ -152,14 +152,14 @@ pub(super) fn judge(
     if let Some(proof) = site.and_then(|site| roles.iter().find_map(|role| real_history(history, head, site, role))) {
         return Ok(Some(proof));
     }
-    // Nothing needs proving if the history cannot sign anyway (in doubt or retired), or if the operator has declared
-    // that the key's earlier signatures no longer count.
+    // Skip the remaining checks if signing with this vote history is disabled anyway. Also skip them if the operator
+    // has declared that the key's earlier signatures no longer count.
     if head.doubt.is_some() || head.is_retired || history.provenance() == Some(Provenance::Vouched) {
         return Ok(None);
     }
-    // After each signature, the node saves the history's entry number in a separate file. A higher number there proves
-    // that the key has signed more. But a history that replaced a lost one numbers its entries from the start again, so
-    // ignore the saved numbers while it cannot sign, and those saved at a height below its tip.
+    // Compare the vote history's last entry number with the one that the node saves separately after each signature. A
+    // higher saved number proves that the history lacks a signature. However, numbering restarts when a lost history is
+    // replaced. So skip this while signing is disabled, and ignore numbers saved below the history's last block.
     if let Some(site) = site
         && history.is_complete()
     {
@@ -215,8 +215,8 @@ fn has_later_precommit(
     StoredChain { blocks, ledger, .. }: StoredChain<'_>,
 ) -> Result<bool, StoreError> {
     let records: Vec<_> = history.records().cloned().collect();
-    // A suspension of signing (D-15) already allows for unrecorded signatures up to its time, so a precommit in a block
-    // up to that time does not make the history stale.
+    // If signing is suspended (D-15), ignore precommits in blocks up to the suspension's time. The suspension already
+    // assumes that the vote history lacks signatures from that period.
     let excused_ms = history.suspension().map_or(0, |suspension| suspension.after_ms);
     let epoch = |epoch| StoreFile::Ledger.read(|| ledger.epoch(epoch));
     let mut height = tip.next().max(blocks.first());
@@ -274,9 +274,9 @@ impl fmt::Display for Stale {
                         let (from, to) = (word(from), word(to));
                         write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
                     }
-                    // This data directory is a copy. Moving only the vote history here would leave the original without
-                    // a history, and the copy without the blocks that the history has recorded. The validator could
-                    // then sign in neither place (D-16), so advise copying the blocks too.
+                    // This data directory is a copy, so advise bringing the original's blocks along with its vote
+                    // history. With the history alone, the validator could sign in neither place (D-16): the original
+                    // would have no history, and the copy would lack blocks that the history has recorded.
                     RealData::Original { from, to } => {
                         let (from, to) = (word(from), word(to));
                         write!(

@@ -60,9 +60,9 @@ impl Held {
             Content::Segment { number, disk, last_block, modified } => {
                 let end = blocks.end_of(*number);
                 let date = self.open.file.metadata().and_then(|file| file.modified()).ok();
-                // The writer runs this check every second, so a read from a hung disk would keep even an idle node from
-                // answering its peers. So read the segment only if it has changed. The metadata of an open file
-                // normally comes from the kernel's memory, and needs no disk.
+                // Read the segment file only if its modification time or last block has changed. This check runs every
+                // second on the thread that writes votes, so a read from a hung disk would keep even an idle node from
+                // answering its peers. An open file's metadata normally needs no disk access.
                 let has_changed = std::mem::replace(modified, date) != date || end != *last_block;
                 has_changed
                     && std::mem::replace(last_block, end.filter(|end| has_place(disk, *end)))

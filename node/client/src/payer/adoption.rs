@@ -24,7 +24,8 @@ impl Wallet {
         }
         let mut record = match open.take(|record| record.facts.id == order.id) {
             Some(record) if record.facts.key != order.key() => return Err(Error::IdInUse(id.to_owned())),
-            // An interrupted call has already saved this transaction. Paying the order will finish the adoption.
+            // An interrupted call has already saved this transaction under the id. The next attempt to pay the order
+            // will find it final and record it as the result.
             Some(record) if record.live().iter().any(|attempt| attempt.txid() == txid) => return Ok(()),
             Some(record) if record.is_idle() && record.live().is_empty() => record,
             Some(record) => return Err(unfinished(&record, "has the same id")),

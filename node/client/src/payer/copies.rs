@@ -60,8 +60,8 @@ impl Fits {
     /// Fails if a payment fits, unless the order is to be paid `again`.
     fn check(self, again: bool, mut warn: impl FnMut(String)) -> Result<(), Error> {
         let all: Vec<String> = self.finals.iter().chain(&self.pending).map(Txid::to_string).collect();
-        // The error below names only one payment, and with `again` no error is returned. So if a payment would go
-        // unmentioned, list them all in a warning.
+        // List all matching payments in a warning, unless the error below names the only one. That error has room for
+        // just one txid, and is not returned at all if `again` is set.
         if all.len() > usize::from(!again) {
             warn(format!("equal payments by copies of this wallet: {}", all.join(", ")));
         }
@@ -121,8 +121,8 @@ impl Wallet {
         let open = self.journal.lock().await?;
         let search = Search { wallet: self, addresses, key: String::new(), open: &open, resumed: cancelled };
         let mut progress = search.progress().await;
-        // A payment warns only once that its node lacks old blocks, and later searches resume after those blocks. This
-        // search must report missing blocks each time, so it starts over.
+        // If an earlier search skipped old blocks that its node lacked, start again from the first block. Resuming
+        // after those blocks would hide from the caller that the result may be incomplete.
         if progress.lacks_below > 0 {
             progress = Progress { payments: progress.payments, ..Progress::default() };
         }
@@ -142,7 +142,8 @@ impl Wallet {
         observer: &mut impl Observer,
     ) -> Result<(), Error> {
         let facts = &record.facts;
-        // Only an id, a request or a refund must be paid once. Other orders, even payee lists, may be repeated.
+        // Check for a duplicate only if the order has an idempotency id, or pays a payment request or a refund. Any
+        // other order, even a list of payees, may be paid twice on purpose.
         if facts.id.is_none() && facts.topic.as_ref().is_none_or(|topic| topic.starts_with("list-")) {
             return Ok(());
         }
@@ -222,8 +223,8 @@ impl Search<'_> {
             let mut earlier = self.list(added, 0).await?;
             if let Err(lack) = chain.ensure_complete(&earlier, 0, 0).await {
                 progress.lacks_below = progress.lacks_below.max(earlier.first_block());
-                // Whenever the wallet hands out an address, one more unused one comes within the gap limit. Warning of
-                // missing blocks each time would be noise, so warn only if one of the added addresses is in use.
+                // Report the missing blocks only if one of the added addresses is in use. Each address that the wallet
+                // hands out adds an unused one to the search, so the warning would otherwise keep coming back.
                 gap = gap.or((self.addresses > progress.addresses).then_some(lack));
             }
             next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
@@ -238,8 +239,8 @@ impl Search<'_> {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
         };
-        // The wallet may have discovered its addresses at a node with fewer old blocks than this one. In those blocks,
-        // a copy of the wallet may have paid from an address that is still unknown.
+        // Warn if this node has older blocks than those in which the wallet looked for its used addresses. In them, a
+        // copy of the wallet may have paid from an address that this search does not cover.
         let is_unsearched = shown_from(listing.view.info.first_block.0) < self.wallet.searched_from().await?;
         if is_unsearched && !is_removed(Safeguard::SearchAgain) {
             doubt.get_or_insert_with(|| Error::input("not all its addresses were searched"));
@@ -274,8 +275,8 @@ impl Search<'_> {
     }
 
     async fn list(&self, owners: &[Owner], from: u64) -> Result<Listing, Error> {
-        // Listing many addresses one by one is slow, and the call below leaves out the inactive ones only if `from` is
-        // above 0. So a wallet with many addresses starts at block 1.
+        // With many addresses, start at block 1 instead of 0. Only then does `Chain::list` skip the addresses without
+        // activity; querying each of them would be slow.
         let from = from.max(self.has_many_addresses().into());
         self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(owners, Extent::ALL) }).await
     }

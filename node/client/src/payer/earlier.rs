@@ -68,7 +68,8 @@ impl Wallet {
     async fn look_up_at_one_node(&self, run: &Run<'_>, must_know: bool) -> Result<Doubted<Vec<Sighting>>, Error> {
         let order = run.order;
         let (payee, _) = order.payee();
-        // The amount of a remainder or a refund depends on every earlier payment, so the list must be complete.
+        // Require the complete history when paying the unpaid rest of a request, or a refund: the amount still owed
+        // depends on every earlier payment.
         let is_strict = order.rest || order.kind == Kind::Refund && !order.again;
         let mut owners = run.owners.clone();
         owners.extend((order.kind == Kind::Once && !owners.contains(&payee)).then_some(payee));
@@ -113,8 +114,8 @@ impl Wallet {
             return Ok((sightings, None));
         }
         let gap = self.chain.ensure_complete(&listing, 0, from_ms).await.err();
-        // Missing blocks are an error for a dated request. An undated one could have been paid in any block, and only
-        // archive nodes have all, so it gets a warning.
+        // Fail if the node lacks blocks since the payment request's date, as they may hold a payment of it. For a
+        // request without a date, a warning must do: only an archive node could rule out every block.
         let is_refused = must_know || gap.is_some() && order.since_ms > 0;
         match gap.or(self.chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_refused => Err(doubt),
@@ -258,8 +259,8 @@ pub(super) async fn refuse_repeat(order: &Order, open: &Open<'_>, resumed: Optio
     if let Some(txid) = paid_before.filter(|txid| resumed.is_none_or(|record| !record.has(*txid))) {
         return Err(Error::AlreadyPaid(txid));
     }
-    // An order for a request's whole amount and one for its remainder have different keys. So compare their topics,
-    // which identify the request itself.
+    // Refuse if an unfinished payment is for the same payment request. Compare by `topic`, which identifies the
+    // request: the orders' keys differ if one pays the whole amount and the other only the unpaid rest.
     let is_related = |record: &&Record| record.facts.topic == order.topic() && !record.live().is_empty();
     open.records.iter().find(is_related).map_or(Ok(()), |record| Err(unfinished(record, "pays the same request")))
 }

@@ -107,7 +107,8 @@ impl Wallet {
     /// addresses can pay.
     #[cfg(target_family = "wasm")]
     pub(crate) async fn quote(&self, order: &Order) -> Result<Amount, Error> {
-        // Starting an order that sends everything searches all addresses, which takes seconds. So start a plain one.
+        // Get the wallet's addresses as for an ordinary payment. For an order that sends the whole balance, `start`
+        // would first scan the chain for used addresses, which takes seconds.
         let plain = Order { kind: Kind::Plain, ..order.clone() };
         match self.estimate(&Run { order, ..self.start(&plain).await? }).await {
             Err(Error::Build(BuildError::Coins(_))) => self.estimate_fee(order).await,
@@ -120,7 +121,8 @@ impl Wallet {
         let offer = self.offer(run, None, &BTreeSet::new()).await?;
         let target = target(run.order, &run.order.outputs, &offer)?;
         let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
-            // The offer has only the largest coins, so ask for the balance: the money may exist, in too many pieces.
+            // The node listed only our largest coins, and they fall short. Fetch the balance to choose the right error:
+            // either the money is lacking, or it is split into more coins than one transaction can spend.
             Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
                 match Amount(self.survey(run, Recheck::Funded).await?.balance.spendable) {
                     available if available < needed => Err(SelectionError::Insufficient { needed, available }),
@@ -256,7 +258,8 @@ impl Wallet {
             return Ok(Step::Wait(lie.unwrap_or(Error::Busy)));
         }
         self.chain.ensure_recent(&survey.view)?;
-        // Before reporting a lack of money, bypass the cached balances, which may stem from a node that was wrong.
+        // Before reporting insufficient funds, fetch every address's balance afresh, and retry if the sum is enough. A
+        // wallet with many addresses caches balances, and a faulty node may have supplied them.
         if run.owners.len() > FEW_ADDRESSES
             && self.survey(run, Recheck::All).await?.balance.spendable.saturating_sub(held) >= needed
         {
@@ -376,7 +379,7 @@ pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer)
     let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
     let more_signers = order.cosigner().iter().len();
     let target = Target { outputs, memo: &order.memo, more_signers, entry_slots: offer.entry_slots, fee_rate, limits };
-    // The messages of `BuildError` name the limits of the first rule set, so reword them with the limits in force.
+    // Reword the errors with the limits now in force. `BuildError`'s own messages state the protocol's original limits.
     check_target(target).map_err(|error| {
         Error::Limit(match error {
             BuildError::Dust(amount) => {

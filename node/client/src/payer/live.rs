@@ -93,8 +93,8 @@ impl Wallet {
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));
         }
-        // Without an id, an equal payment in the journal may be our earlier try, or a separate one that another call is
-        // making right now. Only the holder of the journal's lock can tell, so without the lock, report the doubt.
+        // Take the journal's lock to find out whether the matching payment is an earlier try of this order. It could
+        // also be a separate, identical payment that another call is making. Without the lock, report the doubt.
         let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
             let doubt =
                 unfinished(record, format!("may be an earlier try; this one failed ({})", error.without_assurance()));

@@ -105,8 +105,8 @@ impl Wallet {
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
-        // This transaction avoids the coins of payments that other calls are working on, so it can conflict only with
-        // payments that nobody is working on.
+        // The new transaction avoids the coins of payments that other calls are processing. It may still spend the
+        // coins of an idle unfinished payment, so tell the caller whether there are any.
         Ok(Step::Send { record, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
     }
 
@@ -159,7 +159,8 @@ impl Wallet {
         };
         let Some(paid) = paid else { return Ok(Continue(Some(record))) };
         if was_sent {
-            // The earlier payment was already reported to its caller, so this equal order is not a retry of it.
+            // Do not count the earlier payment as this order's result. Its caller was already told that it was sent, so
+            // this identical order is not a retry.
             record.mark_stale();
         }
         Ok(Break(Step::Proved(record, paid)))

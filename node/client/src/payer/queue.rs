@@ -62,8 +62,8 @@ impl Queue {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        // Lock before checking the signal. Otherwise the call ahead could hand over to this one just after the check,
-        // and nobody would wake the calls behind it.
+        // Lock the queue before checking whether our turn has come. Otherwise the previous caller could pass us the
+        // turn just after the check. We would leave without passing it on, and later callers would never be woken.
         let mut waiting = self.queue.waiting();
         if self.signal.take().is_some_and(|mut signal| signal.try_recv() == Ok(None)) {
             return;

@@ -324,8 +324,8 @@ impl Wallet {
         }
         self.journal.prove(&mut record, &paid).await?;
         let is_wanted_again = run.order.again && run.order.id.is_none();
-        // The journal remembers a paid request or refund for good. But only its record keeps a plain order from being
-        // paid again by the next retry, so keep that record unless the caller wants a second payment.
+        // Keep the record of a plain order unless the caller wants a second payment: without it, the next retry would
+        // pay again. A payment request or a refund needs no record, since the journal lists it as paid for good.
         if is_wanted_again || run.order.is_once() {
             self.journal.remove(record).await?;
         }
@@ -349,7 +349,8 @@ impl Wallet {
         }
         observer.paid(&paid);
         record.report().await.map_err(unsaved)?;
-        // Do not await the removal, which runs anyway. A caller that cancelled here would lose a reported result.
+        // Start deleting the record, but do not wait for that. If this future were dropped during the wait, the caller
+        // would never get a result that is already marked as reported.
         if paid.proven.is_some() {
             drop(self.journal.remove(record));
         }

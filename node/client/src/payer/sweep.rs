@@ -75,8 +75,8 @@ impl Wallet {
                         selection.change = Some(link.amount);
                         outputs.push(link);
                     }
-                    // Each transaction is chained to the next by a small change output. Even the largest remaining
-                    // coins cannot pay for that output, so this transaction is the last.
+                    // Make this transaction the last. A further one would have to spend a small change output of this
+                    // one, and even the largest remaining coins are too small to fund that output.
                     _ => {}
                 }
             }

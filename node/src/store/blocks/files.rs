@@ -246,8 +246,9 @@ impl BlockFiles {
     /// Stores salvaged blocks, in ascending order, in the layout that the directory has.
     pub fn restore(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         match blocks.last() {
-            // A start detects an outdated vote history by the first height of the last write of blocks (D-16). That
-            // height is unknown here, so take the highest possible one. A lower one could let such a history pass.
+            // Record the last block as the start of the latest write, since the true start is unknown. At startup, a
+            // vote history that ends two or more blocks below it is detected as an old copy (D-16). With a lower
+            // height, such a copy could go unnoticed, and the validator could sign twice.
             Some(last) if !self.is_migrated() => {
                 self.write_table(|database| table::write(database, blocks, last.block.header.height))
             }
@@ -306,7 +307,7 @@ impl BlockFiles {
     /// The table's file keeps its size when blocks go, so its runs are estimated from one block each.
     pub fn sizes(&self) -> Result<Vec<(Height, u64)>, StoreError> {
         let mut sizes = self.segments().map_or(Ok(Vec::new()), Segments::sizes)?;
-        // Ignore read errors: a damaged table waits for its repair, and must not keep segments from being pruned.
+        // Ignore read errors in `blocks.redb`. Damage there must not stop the pruning of blocks in the segment files.
         let run_blocks = self.table_blocks().unwrap_or(0).div_ceil(TABLE_SAMPLES).max(1);
         let mut from = Height(0);
         while let Ok(Some(first)) = self.read_table(|database| table::first_from(database, from)) {
@@ -342,7 +343,8 @@ const BLOCK_FRAME_BYTES: usize = 4_096;
 
 fn encoded(blocks: &[&CommittedBlock], batch: Option<Height>) -> Vec<Stored> {
     let stored = |block: &&CommittedBlock| {
-        // Size the buffer from the transactions' known lengths. `encode` would walk through all of them to find it.
+        // Allocate the buffer once, from the lengths that the transactions already know. Measuring the block exactly
+        // would take an extra pass over all of them.
         let transfers_bytes: usize = block.block.transactions.iter().map(|transfer| transfer.encoded_len()).sum();
         let mut bytes = Vec::with_capacity(transfers_bytes + BLOCK_FRAME_BYTES);
         append(*block, &mut bytes);

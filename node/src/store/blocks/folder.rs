@@ -81,7 +81,7 @@ impl InDirectory {
     pub fn locked(lock: &Arc<DirectoryLock>) -> Self {
         let folder = Self { dir: lock.dir().to_owned(), lock: Some(Arc::clone(lock)) };
         for number in BTreeSet::from_iter(folder.numbers().unwrap_or_default()).into_iter().rev().take(SEGMENTS_HELD) {
-            // Watching is best effort. If the file cannot be opened, the first read of it reports that.
+            // Ignore a failure to monitor the file for deletion. If it cannot be opened, the first read reports that.
             let _ = lock.files.watch_segment(number, &folder.dir);
         }
         folder
@@ -118,7 +118,7 @@ impl SegmentFolder for InDirectory {
         sync_directory(directory_of(&path))?;
         sync_directory(directory_of(directory_of(&path)))?;
         if let Some(lock) = &self.lock {
-            // Watching needs another file descriptor, and a lack of those must not stop the chain.
+            // Monitor the file for deletion if possible. Running out of file descriptors must not fail a block's write.
             let _ = lock.files.watch_segment(number, &self.dir);
         }
         backend(file)

@@ -120,8 +120,8 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
         self.read_checked(offset, out).map_err(|error| {
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
                 self.damage.get_or_init(|| {
-                    // Log only failed reads of the ledger, which nothing else reports. `BlockStore` logs damaged
-                    // blocks, and a failed write stops the node.
+                    // Log the damage only if a read of the ledger found it, since nothing else reports that case.
+                    // Damaged blocks are logged by `BlockStore`, and damage found by a write stops the node.
                     if self.file == StoreFile::Ledger && is_reading() {
                         tracing::error!("{}", self.file.corrupt(error.to_string()));
                     }

@@ -80,7 +80,7 @@ pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> 
         (true, true) => Ok(Layout::Current),
         (true, false) => Err(StoreError::OtherGenesis { file, found, expected: network }),
         (false, true) if version < file.first_version() => Ok(Layout::Earlier(version)),
-        // Another version may hash the same genesis differently, so blame the version even if the hash differs.
+        // Report the wrong version even if the genesis hash differs too: another version may hash it differently.
         (false, _) => Err(file.other_version(version)),
     }
 }

@@ -79,8 +79,8 @@ impl Deref for SteppedWrite<'_> {
 
 impl Drop for SteppedWrite<'_> {
     fn drop(&mut self) {
-        // The write was dropped halfway, and redb holds its finished steps. The next commit, even the one that closes
-        // the database, would make them durable, so forbid all further writes.
+        // If this write is dropped halfway, block all further writes to the database. Its first parts are committed but
+        // not yet durable. Any later commit, even the one on closing, would make half of the write durable.
         if self.is_partial {
             self.database.abandon();
         }

@@ -122,7 +122,8 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     let mut history = open_file(&at.path)?;
     let Some(head) = head_of(&history, at)? else { return Err(StoreError::NoHistory { path: at.path.clone() }) };
     if head.is_retired {
-        // An export may have been interrupted after it disabled this file for signing. If so, finish its rename.
+        // The history is marked as unusable, perhaps by an export that was interrupted just before its last step. If
+        // the `.part` file matches this history, finish that export by renaming it.
         return match read_exported(&part) {
             Ok((exported, found)) if (found.key, exported.number) == (head.key, history.last_number()) => {
                 name_export(&part, to, head)
@@ -134,7 +135,7 @@ pub fn export_history(at: &HistoryAt, to: &Path) -> Result<HistoryHead, StoreErr
     let written = tempfile::NamedTempFile::new_in(directory_of(to)).and_then(|mut file| {
         file.write_all(&exported)?;
         file.as_file().sync_all()?;
-        // Replace any file left by an attempt that failed before retiring the history.
+        // Overwrite any `.part` file that an earlier, failed export has left.
         file.persist(&part).map_err(|error| error.error)
     });
     written.map_err(|source| failed("write", &part, source))?;

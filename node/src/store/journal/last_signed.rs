@@ -56,7 +56,8 @@ impl LastSigned {
         let is_void = history.provenance() == Some(Provenance::Vouched);
         let owner = owner(configured.key, network);
         let outside = outside(dir, &owner);
-        // Resolve symbolic links, so that a copy of this data directory still names the original's files.
+        // Save the real paths, without symbolic links. If this data directory is ever copied, a node started on the
+        // copy can then find the original vote history, and check whether that is newer (D-33).
         let role = Role { dir: resolved(dir), history: Some(resolved(&link_target(&configured.path))) };
         let content = with_role(Fields::default().as_flattened(), &role);
         let open = || {
@@ -74,8 +75,8 @@ impl LastSigned {
     /// Notes a durable entry with a signature of this validator.
     pub(super) fn write(&mut self, tip: Height, number: u64) {
         self.content.splice(..size_of::<Fields>(), fields(&self.owner, tip, number).into_iter().flatten());
-        // Ignore a failure: an older entry number in the file only detects fewer stale copies of the vote history, and
-        // writing the next block reports a failing disk.
+        // Ignore a failure. This file only helps to detect old copies of the vote history, and if it lags, fewer are
+        // detected. A failing disk is reported when the next block is written.
         let _ = self.file.write(0, &self.content);
     }
 
@@ -166,8 +167,8 @@ pub(in crate::store) fn noted_entries(
     network: GenesisHash,
 ) -> Vec<(Height, u64)> {
     let owner = owner(key, network);
-    // Anybody can create a file in the temporary directory, and a forged note would disable signing. So accept only
-    // notes that belong to this process's user or to the owner of the vote history.
+    // Read a last-signature file outside the data directory only if this process's user or the vote history's owner
+    // owns it. Anybody can write to the temporary directory, and a forged file there would disable signing.
     let validator = history.metadata().ok().as_ref().and_then(ownership).map(|it| it.owner.uid);
     let is_ours =
         |file| ownership(&file).is_none_or(|it| [Some(it.process.uid), validator].contains(&Some(it.owner.uid)));

@@ -357,8 +357,8 @@ impl LogFile {
         if self.read_at(0, OLD_MAGIC.len() as u64)?.is_some_and(|bytes| bytes == OLD_MAGIC) {
             return Err(self.other_version(OLD_VERSION));
         }
-        // Without a valid head, the file is either damaged or a crash interrupted its creation. In the second case, the
-        // first head's number (0) and the whole second copy of the head are still zeros.
+        // The file has no valid header. Treat it as new if a crash interrupted its creation, and otherwise as damaged.
+        // After such a crash, the first 8 bytes and the page for the header's second copy are still zeros.
         let heads = self.read_at(0, self.len.min(ENTRIES_START))?.unwrap_or_default();
         let is_unfinished = heads.iter().take(8).chain(heads.iter().skip(PAGE_BYTES as usize)).all(|byte| *byte == 0);
         if is_unfinished {

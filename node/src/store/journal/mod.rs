@@ -210,9 +210,9 @@ impl StoredJournal {
     fn supersedes(&self, other: &Self) -> bool {
         let [Some(own), Some(theirs)] = [self, other].map(|it| it.head.as_ref()?.history()) else { return false };
         let is_foreign = own.key != theirs.key || own.genesis.zip(theirs.genesis).is_some_and(|(a, b)| a != b);
-        // If `other` is the blank replacement of a lost history, keep it: even an old backup would seem further.
+        // If `other` is an empty stand-in for a lost history, do not compare progress: even an old backup would win.
         let is_comparable = theirs.voted.is_some() || other.is_complete();
-        // The node retires a file after replacing it with `other`. That appends an entry, which is no real progress.
+        // Do not count the entry that marked this file as unusable when `other` replaced it: it records no vote.
         let number = self.last_number().saturating_sub(u64::from(own.is_retired));
         is_foreign || (is_comparable && (own.voted, number) > (theirs.voted, other.last_number()))
     }
@@ -417,7 +417,7 @@ impl JournalFile {
     ) -> Result<(), StoreError> {
         let started = Instant::now();
         if let Some((_, suspension)) = self.ahead.take() {
-            // The vote history is ahead of the blocks, but nobody called `take_ahead`. Drop its votes; disable signing.
+            // The log has votes beyond the stored blocks, and no caller took them for replay. Drop them; stop signing.
             self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
             let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
             self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;
@@ -427,7 +427,7 @@ impl JournalFile {
             // Write the blocks first, so that after a crash the log never names a block that is missing (D-3).
             self.blocks.files().write(&blocks_of(records).map(Arc::as_ref).collect::<Vec<_>>())?;
         }
-        // When lost blocks are fetched again, the log already has entries for them, and must get no second ones (D-16).
+        // Do not log a block twice. It is in the log already if it was lost from the disk and fetched again (D-16).
         let is_new = |item: &NewItem<'_>| !matches!(item, NewItem::Block(height) if *height <= self.head.tip);
         let items: Vec<NewItem<'_>> = records.iter().map(NewItem::of).filter(is_new).collect();
         if !items.is_empty() || records.is_empty() {

@@ -24,9 +24,9 @@ const MARK: &str = ".rescued-";
 
 /// Returns the number and the name of the last rescue of the history at `path`.
 fn last_rescue(path: &Path) -> Option<(u64, PathBuf)> {
-    // If the vote history is deleted under a running node, the node "rescues" it: it writes it again beside the old
-    // path, as `NAME.rescued-N`. That also happens when an operator replaces the file with a link (`rm`, then `ln -s`).
-    // The new file then lies beside the link and not beside its target, so look in both places.
+    // Look for `NAME.rescued-N` files both beside `path` and beside its link target. The node writes such a file when
+    // its vote history is deleted while it runs. If the operator then puts a link at `path` (`rm`, then `ln -s`), that
+    // file lies beside the link.
     let target = link_target(path);
     let beside_link = last_rescue_beside(path).filter(|(_, name)| name.file_name() != target.file_name());
     last_rescue_beside(&target).max(beside_link)
@@ -38,8 +38,8 @@ fn last_rescue_beside(path: &Path) -> Option<(u64, PathBuf)> {
     let files = directory_of(&stem).read_dir().ok()?.flatten();
     let rescues =
         files.filter_map(|file| Some((file.file_name().to_str()?.strip_prefix(start)?.parse().ok()?, file.path())));
-    // If the operator renames the history, `NAME.rescued-N` may be a symbolic link to it. That link dangles once the
-    // file is moved back, so skip it.
+    // Skip dangling links. When the operator renames a vote history that is in use, the node may create
+    // `NAME.rescued-N` as a symbolic link to it. That link dangles once the file is moved back.
     rescues.filter(|(_, name)| !is_missing(name)).max()
 }
 
@@ -49,8 +49,8 @@ pub(crate) fn current_history(path: &Path) -> PathBuf {
     let is_outdated = match (peek(path), peek(&rescued)) {
         (Ok(Some(configured)), Ok(Some(rescued))) => configured.supersedes(&rescued),
         (Err(StoreError::HistoryInUse { .. } | StoreError::OtherVersion { .. }), _) => true,
-        // The configured file may be a restored backup, and signing with it could equivocate. So choose the file that
-        // the node wrote in its place even if that is unreadable, and let the caller fail.
+        // If the files cannot be compared, choose the replacement that the node wrote, even if it is unreadable. The
+        // configured file may be a restored backup, and a validator that used it could sign twice.
         _ => false,
     };
     if is_outdated { path.to_owned() } else { rescued }
@@ -141,8 +141,8 @@ impl OpenHistory {
     fn rescue(&mut self, log: &mut LogFile) -> io::Result<()> {
         let name = self.new_name();
         let file = match create_durably(directory_of(&name)).and_then(|()| create_private_file(&name)) {
-            // No file can be created if the history is a mount of its own in a read-only directory. If the old file is
-            // still at its path, rewrite it in place.
+            // If no new file can be created, rewrite the old one in place, provided that it is still at its path. This
+            // happens when the vote history is a single file mounted into a read-only directory.
             Err(_) if self.open.has_name(&self.open.path) => return log.move_to(&self.open.file),
             created => created.inspect_err(|_| _ = std::fs::remove_file(&self.open.path))?,
         };
@@ -152,7 +152,8 @@ impl OpenHistory {
         // If the write fails, the disk may be full, so empty the old file to make room and try again.
         log.move_to(&file).or_else(|_| self.open.file.set_len(0).and_then(|()| log.move_to(&file)))?;
         let new = OpenFile::new(file, &self.open.path, &name);
-        // The old file may survive under an unknown name, such as a hard link. Retire it, so it cannot sign (D-19).
+        // Mark the old file as unusable (D-19). It may survive under another name, such as a hard link. A node started
+        // on it would lack our later votes, and could sign conflicting ones.
         let _ = retire(std::mem::replace(&mut self.open, new).file);
         Ok(())
     }

@@ -99,8 +99,8 @@ impl OldHistory {
             std::fs::remove_file(&part).map_err(failed)?;
         }
         create_file(&part, at.key, None)?;
-        // A vote history that names no network works on any. So name the new network before the rename, or after a
-        // crash the key could sign on the old one again, without the record of its votes there.
+        // Bind the new vote history to the new network before renaming it into place. An unbound one is accepted on any
+        // network, so after a crash the validator could sign on the old one again, unaware of its votes there.
         open_file(&part)?.update(HistoryHead { genesis: Some(new), ..HistoryHead::new(at.key, None) })?;
         drop(journal); // Windows cannot replace an open file
         let old = link_target(&at.current().path);

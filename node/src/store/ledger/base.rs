@@ -160,7 +160,7 @@ impl Base {
 
     /// Estimates the size of the index rows that pruning removes with their blocks, in bytes.
     pub fn block_rows_bytes(&self) -> u64 {
-        // The factors are each table's key and value sizes. A summary varies, but has about 80 bytes for a payment.
+        // Multiply each table's rows by its key and value sizes. A typical payment's summary has 80 bytes.
         let content_bytes = self.transactions.rows * (32 + 12)
             + self.owner_transactions.rows * (32 + 32)
             + self.memos.rows * 32
@@ -189,8 +189,8 @@ impl Base {
 
     /// Returns the undo data of the checkpoint's block, if it has any.
     pub fn undo(&self) -> Result<Option<Undo>, redb::Error> {
-        // Running an earlier release or loading a snapshot moves the checkpoint without updating this row, so the row
-        // may belong to an older block.
+        // Ignore undo data that belongs to another block. An earlier release, or the loading of a snapshot, changes the
+        // ledger's height without updating this row.
         Ok(self.value::<Undo>(META_UNDO)?.filter(|undo| undo.state.height.next() == self.height()))
     }
 
@@ -205,7 +205,8 @@ impl Base {
         let mut heights = Heights::default();
         for run in StoreFile::Ledger.read(|| self.earlier())? {
             let first = first_of(&run.path);
-            // If the run began with a snapshot, its first block was never indexed. So look up the second one.
+            // A range of blocks was pruned if its first block is gone and its second is not indexed. The first block's
+            // index row would prove nothing: a block that came with a snapshot never has one.
             let is_pruned = matches!(files.read(first), Ok(None))
                 && !StoreFile::Ledger.read(|| self.is_indexed(first.next().min(run.last)))?;
             if !is_pruned {

@@ -178,8 +178,9 @@ fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<
             spent.push(key);
         }
     }
-    // A spent output normally leaves a tombstone, which each query for its owner must skip. An exchange would gather
-    // hundreds of thousands, so erase the rows of an owner that spends many. They are adjacent, which makes that cheap.
+    // If an owner spends many outputs, delete its index rows outright instead of writing tombstones. Each query for an
+    // owner must skip its tombstones, and an exchange would gather hundreds of thousands. Deleting is cheap here, since
+    // an owner's rows are adjacent.
     let tombstones_max = 1 + changes.len() / ROWS_PER_TOMBSTONE;
     let mut erased = Vec::new();
     spent.sort_unstable_by(index::order);

@@ -223,8 +223,8 @@ impl Overlay {
                 break;
             }
             let (height, position) = place?;
-            // The memo index also has transactions that are not among the owner's payments: those that it signed only
-            // to consent to a bond (L-7), and those in the block of a snapshot that the node loaded. Skip them.
+            // Skip transactions that are not in the owner's payment history. The memo index also lists those that the
+            // owner signed only to consent to a bond (L-7), and those in the block that came with a snapshot.
             found.extend(self.transaction_of(owner, height, position)?.map(|txid| (height, position, txid)));
         }
         Ok(found)

@@ -72,7 +72,8 @@ fn sweep_if(
         write_meta(published, META_BEGIN, &begin.0.to_le_bytes())?;
         sweep.history()?;
     }
-    // Sweep the block hashes last. Their count shows that a sweep is due, so an interrupted one is repeated.
+    // Delete the block hashes last. Surplus rows in that table are what triggers this cleanup, so it will run again if
+    // it is interrupted before this point.
     sweep.index(|base| &base.block_hashes, None, |_, height| height < first.0)
 }
 

@@ -67,8 +67,8 @@ const _: () = assert!(
 
 /// Decodes a row's value, whose checksum is right. A failure means that the row is corrupt.
 pub fn decode<T: Encode + Decode<()>>(bytes: &[u8]) -> Result<T, redb::Error> {
-    // Consensus does not bound the size of some rows, such as the state's bonds or a header path. With a decoding
-    // limit, a valid ledger could become unreadable.
+    // Decode long rows without a size limit. The consensus rules do not bound some rows, such as the list of bonds, so
+    // any limit could make a valid ledger unreadable.
     let decoded = if bytes.len() > SHORT_ROW_BYTES_MAX {
         codec::decode_trusted(bytes)
     } else {

@@ -117,7 +117,8 @@ impl Maintenance {
             }
             Remedy::DeleteJournal => set_aside(StoreFile::Journal),
             Remedy::RebuildLedger => {
-                // Keep the layout version, or use the older one if it is unreadable, so that downgrades still work.
+                // Rebuild in the ledger's present format, so that older releases that could open it still can. If its
+                // version is unreadable, choose the older format.
                 let has_levels = matches!(self.ledger_version(), Ok(Some(LEDGER_VERSION)));
                 set_aside(StoreFile::Ledger)?;
                 self.rebuild_ledger(genesis, if has_levels { LEDGER_VERSION } else { LEDGER_VERSION_FLAT })
@@ -148,8 +149,8 @@ impl Maintenance {
         let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
         StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state, version))?;
-        // Rebuild only up to the last block that the journal has recorded. If the ledger were further, the next start
-        // would take the journal for an old copy, and disable a validator's signing (D-16).
+        // Rebuild only up to the last block that the write-ahead log has recorded. If the ledger were ahead of the log,
+        // the next start would take the log for an old copy, and disable a validator's signing (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);
         let written = usable_blocks(&files, files.written(Height(0))?, Height(0), head.as_ref())?;
         let tip = head.map_or(written.last, |head| last_durable(head.tip, written, Height(0)));

@@ -104,8 +104,8 @@ impl Maintenance {
             if let Some(index) = tables.iter_mut().find(|table| table.name == OWNER_UTXOS.name()) {
                 index.rows = file.read(|| base.owner_utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1)))?;
             }
-            // Report the first block that the ledger keeps. The files may hold lower ones, which are pruned but share a
-            // segment with kept blocks, or which lie before a gap.
+            // Take the first block's height from the ledger. The files may hold lower blocks: pruned ones that share a
+            // file with kept ones, or ones below a gap in the stored chain.
             let kept = file.read(|| base.first_block())?;
             statistics.blocks = statistics.blocks.map(|(first, last)| (first.max(kept), last));
         } else if is_current {

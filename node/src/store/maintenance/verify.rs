@@ -225,7 +225,8 @@ impl Check<'_> {
                 }
                 Err(error) => return Err(error),
             };
-            // A block without a stored parent may be that of a snapshot, whose transactions are not indexed (D-20).
+            // Check the indexes only if the parent is stored. Otherwise the block may have come with a snapshot, and
+            // such a block is never indexed (D-20).
             let is_indexed = height == Height(1) || blocks.has(Height(height.0 - 1));
             if is_indexed
                 && let Some(indexes) = &ledger

@@ -297,9 +297,9 @@ impl Files {
             last_signed = Some(LastSigned::open(dir, configured, network, &journal)?);
         }
         let (fit, tip) = fit::fit(&mut journal, extent)?;
-        // `blocks.redb` may say that the journal has recorded blocks (D-10) which are now lost. Lower that height,
-        // since writing a segment does not. Otherwise the blocks that replace the lost ones would count as recorded
-        // before the journal has them.
+        // `blocks.redb` stores a height up to which all blocks are in the write-ahead log (D-10). If blocks below it
+        // were lost, lower it now, since storing them again will not update it. Otherwise their replacements would
+        // count as logged before they are.
         if files.is_migrated() && files.recorded_tip()? > written.last {
             files.record_tip(tip)?;
         }
@@ -313,8 +313,9 @@ impl Files {
         let published = Arc::new(Published::new(database, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, lock.clone());
-        // A vote history can be behind the blocks without being stale, as after an import. Replaying its votes before
-        // those blocks would drop the locks and votes of later heights (D-16), so apply all blocks to the ledger first.
+        // If the vote history is behind the blocks for a valid reason, such as an import, apply all blocks to the
+        // ledger now. Its votes must be replayed on the latest state: on an older one, the consensus engine would drop
+        // the locks and votes of later heights (D-16).
         let has_moved = fit == Fit::Behind && extent.may_outrun(&journal);
         if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || has_moved) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
@@ -381,9 +382,9 @@ fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(
     if !is_lost || !folder.exists() || !segment_files(dir)?.is_empty() {
         return Ok(());
     }
-    // The operator accepts the loss with `timed db repair`, which puts lost blocks on the list of damaged ones. So look
-    // on that list for the checkpoint's block if that is lost, and otherwise for the first lost block after it, which
-    // is the only later one that a repair lists.
+    // Start only if the operator has accepted the loss by running `timed db repair`, which lists lost blocks as
+    // damaged. Look up one block that it must have listed: the one at the ledger's height if that is lost, or else the
+    // first lost one above it.
     let has_checkpoint = checkpoint.0 == 0 || files.has_place(checkpoint);
     let listed = if has_checkpoint { files.written(checkpoint)?.last.next() } else { checkpoint };
     if damage::load(dir).range_with(listed).is_none() {
@@ -415,8 +416,8 @@ pub(super) fn shrink_ledger(ledger: &mut DatabaseFile) -> Result<(), StoreError>
 
 /// Lists the blocks that an earlier run or a repair found damaged (D-27).
 fn list_damage(blocks: &BlockStore, dir: Option<&Path>) {
-    // This start has read only the checkpoint's block so far, so no other can be marked as damaged. If it is, the
-    // blocks before it may be lost too, so mark all that follow the last intact one, up to the checkpoint.
+    // If the block at the ledger's height is damaged, the blocks before it may be lost too. So also mark those after
+    // the last intact one. No other block has been read yet, so a damaged one can only be that block.
     if let Some(checkpoint) = blocks.damaged().iter().next() {
         let last = blocks.files().last().ok().flatten().unwrap_or_default();
         blocks.list_damaged(&std::iter::once(last.next()..=checkpoint).collect());
@@ -428,7 +429,8 @@ fn past_of(head: Option<&HistoryHead>) -> Past {
     let past = |head: &HistoryHead| Past {
         doubt: head.doubt,
         voted: head.voted.map(|voted| voted.epoch),
-        // Any history could be a restored backup, so always ask a quorum for our own signatures first (D-18).
+        // Always ask a quorum which of our signatures it has seen before signing anything (D-18). The vote history
+        // could be a restored backup that lacks our latest votes.
         asks_quorum: true,
     };
     head.map(past).unwrap_or_default()

@@ -164,9 +164,8 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         return remove(&next);
     }
     match own_ledger(dir, genesis)? {
-        // The node has a chain of its own, so merge the snapshot into it. But if the blocks have left `next/` and our
-        // ledger is older than the snapshot, an interrupted adoption has moved the blocks and not yet the ledger. The
-        // next arm completes that move.
+        // The node already has a chain, so merge the snapshot into it. The guard excludes one case, which the next arm
+        // finishes: a crash after the snapshot's blocks file was moved into place, but before its ledger was.
         Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
             join_databases(dir, own, &next, genesis).or_else(give_up)?;
             remove(&new_ledger)?;
@@ -221,8 +220,9 @@ fn put_in_place(file: StoreFile, next: &Path, dir: &Path) -> std::io::Result<()>
         std::fs::copy(&source, &staged)?;
         std::fs::File::options().write(true).open(&staged)?.sync_all()?;
         sync_directory(directory_of(&staged))?;
-        // Delete the blocks in `next/` before the rename. If a crash left them in both places, `finish` would take the
-        // adopted block for a chain of the node's own. The ledger stays, to mark the adoption as unfinished.
+        // Delete the source of the blocks file before the rename. If a crash left it in both places, the next start
+        // would mistake the installed file for a chain that the node had before. Keep the source of the ledger, which
+        // shows that the snapshot's installation is unfinished.
         if file == StoreFile::Blocks {
             std::fs::remove_file(&source)?;
             sync_directory(next)?;

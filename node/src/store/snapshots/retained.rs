@@ -245,7 +245,7 @@ impl KeptSnapshots {
         if self.chain.dir().into_iter().flat_map(disks_of).any(|disk| is_same_disk(&disk, dir)) {
             return check_room(dir, bytes);
         }
-        // The snapshot goes to a disk without chain data. Leave only the room that a vote history there would need.
+        // This disk has no chain data, but may have the vote history. So require only the free space that this needs.
         check_free(dir, bytes.saturating_add(HISTORY_FREE_BYTES_MIN))
     }
 
@@ -264,7 +264,7 @@ impl KeptSnapshots {
     }
 
     fn write(&self, height: Height, dir: &Path) -> Result<(PathBuf, Summary), SnapshotError> {
-        // Concurrent snapshots of one height would write the same file.
+        // Write one snapshot at a time, since two for the same height would write to the same file.
         let _one = lock(&self.writing);
         let (ledger, undo) = self.ledger_at(height)?.ok_or(SnapshotError::NoBlock)?;
         // Do not create missing parents. If the data directory was renamed while the node runs, a new one at the old
@@ -311,9 +311,9 @@ pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Sum
     layout_of(StoreFile::Ledger, &database, genesis.hash())?; // fails if the ledger belongs to another network
     let base = Base::of(&database)?;
     let files = BlockFiles::look_at(dir, genesis.hash())?.ok_or_else(no_data)?;
-    // Stop at the checkpoint, or at the height recorded at the last clean stop if that is higher. A later block may be
-    // left from a crash, with a signature of this validator that its journal lacks. The validator may then sign another
-    // block at that height, and the two would prove equivocation (D-3).
+    // Export only up to a height that is known to be in the write-ahead log. A later block may be left from a crash,
+    // and hold a signature that this validator never logged. The validator may then sign another block at that height,
+    // and the exported block would prove equivocation (D-3).
     let last = files.recorded_tip()?.clamp(base.height(), files.written(base.height())?.last);
     let blocks = base.blocks(files, last)?;
     let (ledger, _) = replay(base, &blocks, &genesis.params)?;

@@ -46,7 +46,8 @@ impl Trust<'_> {
         if !self.is_vouched_for(handover, genesis) && self.block != Some(block.hash) && known(header).is_none() {
             return Err(SnapshotError::Unknown(block));
         }
-        // The block is trusted, but check the header path to it too: joining nodes and receipt readers will follow it.
+        // Verify the headers from genesis to the block, even though the block is trusted. This node will put them into
+        // its own snapshots and proofs of payment, whose recipients verify them.
         handover.follow_path(&TrustedSet::of_genesis(genesis), genesis, None).map_err(SnapshotError::Path)?;
         if handover.has_later_rules() && handover.block.block.matches_header() {
             return Err(SnapshotError::LaterRules(block.height));

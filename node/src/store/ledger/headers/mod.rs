@@ -89,9 +89,9 @@ impl Skips {
         let missing = |height| StoreFile::Blocks.corrupt(format!("block {height} is missing"));
         let header_at = |height: Height| {
             let mut signed = signed_header(ledger, &*block(height)?.ok_or_else(|| missing(height))?)?;
-            // A light client can skip to this header only if enough validators that it already trusts have signed it.
-            // The stored commit may be a bare quorum that includes newcomers, so add the late precommits from the next
-            // block. The genesis set has no newcomers, and needs no more signatures.
+            // Add the late precommits from the next block to this header's commit. A light client accepts the header
+            // only if enough validators that it already trusts have signed. The stored commit may have too few of
+            // those, if it is a bare quorum with newer validators. The genesis set has no newer ones.
             if signed.next_validators != first.validators
                 && let Ok(Some(child)) = block(height.next())
                 && let Some(later) = &child.block.parent_commit
@@ -122,15 +122,16 @@ impl Skips {
         header_at: &dyn Fn(Height) -> Result<SignedHeader, StoreError>,
     ) -> Result<Vec<SignedHeader>, StoreError> {
         let begin = stored.last().map_or(Height(0), |last| last.header.height);
-        // Below `begin`, only the headers in `stored` remain. A cached skip to any other could be a dead end.
+        // Use a cached header only if the path can continue from it. Below `begin` the node has no blocks, so only the
+        // headers in `stored` are sure to lead on.
         let leads_on = |end: &SignedHeader| {
             end.header.height >= begin || stored.iter().any(|signed| signed.header.height == end.header.height)
         };
         let parent = Height(height.0.saturating_sub(1));
         let mut path = Vec::new();
         while let Some(end) = self.get(&trusted).filter(|end| end.header.height < height && leads_on(end)) {
-            // The last cached skip may have ended early because trusted validators had stopped signing. They may be
-            // back by now, so try to skip straight to the target's parent.
+            // At the last cached step of the path, try to jump straight to the target's parent instead. The cached step
+            // may be short only because trusted validators were offline then, and they may have signed again since.
             if parent > begin && self.get(&end.names()).is_none() {
                 let farther = header_at(parent)?;
                 if trusted.can_skip_to(&farther) {

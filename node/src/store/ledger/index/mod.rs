@@ -113,8 +113,8 @@ pub fn insert<const N: usize, V: Value + 'static>(
     let count = batch.rows.len() as u64;
     let bottom_rows = write.open_table(index)?.len()?;
     let capacity = |level| (bottom_rows / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN);
-    // Skip the empty upper levels that are too small for the batch, since they would only pass it on. A small batch
-    // still stops at level 1, which costs little and lets small tests exercise merging.
+    // Choose the LSM level for the batch. Pass over empty levels that are too small, since they would at once merge it
+    // into the next. Keep a small batch out of level 0: that costs little, and lets small tests exercise merging.
     let lowest = if batch.rows.len() > STEP_ROWS { 0 } else { 1 };
     let mut top = LEVELS - 1;
     while top > lowest && capacity(top) < count && open(write, index, top)?.is_empty()? {
@@ -139,8 +139,8 @@ pub fn append<const N: usize, V: Value + 'static>(
     batch: &Batch<N>,
 ) -> Result<(), redb::Error> {
     let Some((first, _)) = batch.rows.first() else { return Ok(()) };
-    // Appending needs keys above all stored ones. Higher keys can exist if an earlier release, which does not know this
-    // table, has reset the ledger. Then fall back to ordinary inserts.
+    // Fall back to ordinary inserts unless the new keys are above all stored ones. Higher keys are left behind if an
+    // earlier release, which does not know this table, has reset the ledger to a lower height.
     if write.open_table(index)?.last()?.is_some_and(|(last, _)| last.value() >= first) {
         return put(write, index, 0, batch);
     }

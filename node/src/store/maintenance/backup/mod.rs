@@ -94,7 +94,7 @@ pub(crate) fn back_up(
 
     progress("checking the backup");
     let found = run.target.examine(genesis, false, progress);
-    // Blocks that the node could not supply cause faults in this check, which must not be blamed on the backup's disk.
+    // Fail on a fault only if all blocks were copied. Otherwise the fault may just be a block that the source lacked.
     if missing.is_empty()
         && let Some(fault) = found.report.faults.into_iter().next()
     {
@@ -233,7 +233,8 @@ impl Run<'_> {
         }
         let Some(segments) = files.segments() else { return Ok(()) };
         self.check_room(SALVAGED_BYTES as u64)?;
-        // The backup's version must cover the newest rule set in it. Rule sets only advance, so the last block decides.
+        // Raise the backup's format version to the one that these blocks' consensus rules require. Rules only advance
+        // with the height, so the last block decides.
         let last = blocks.iter().rev().find_map(|block| decode_trusted::<CommittedBlock>(&block.bytes).ok());
         last.map_or(Ok(()), |block| files.raise_for(&block))?;
         segments.replace(blocks)?;

@@ -56,8 +56,8 @@ impl Source {
         let checkpoint = self.of_ledger::<ChainState>(META_STATE)?.map(|state| state.height).unwrap_or_default();
         let written = self.written()?;
         let journal_tip = self.journals.iter().filter_map(|path| durable_head(path)).map(|head| head.tip).max();
-        // If no node has run here, the source is itself a backup. That holds only blocks that a journal had recorded,
-        // so none has to be left out.
+        // Leave out blocks that a crash may have kept from reaching the node's write-ahead log. If no node has run in
+        // this directory, it is itself a backup and has no such blocks, so take all.
         let has_node_run = journal_tip.is_some() || self.table.meta(META_SIGNER)?.is_some();
         let last = if has_node_run { written.recorded(journal_tip.unwrap_or_default()) } else { written.last };
         Ok(last.max(checkpoint))
@@ -70,8 +70,9 @@ impl Source {
         let last = in_segments.max(in_table.map(Height)).unwrap_or_default();
         let of_table = self.table.meta(META_BATCH).map(|value| value.and_then(batch_in));
         let batch = match in_segments {
-            // `batch` says that a journal has recorded all blocks below it. A node that stops without a checkpoint
-            // raises it in `blocks.redb` and not in the segment (D-10), so take the higher of the two.
+            // `batch` is the height at which the latest write of blocks began; all blocks below it are safely in the
+            // write-ahead log. Both the segment file and `blocks.redb` store it. Take the higher value, since a
+            // shutdown may raise it only in `blocks.redb` (D-10).
             Some(height) if height == last => {
                 self.segments.read(last)?.and_then(|stored| stored.batch).max(of_table.unwrap_or_default())
             }
@@ -92,9 +93,9 @@ impl Source {
                 bytes,
             }),
         };
-        // A node restored from the backup has a new journal. It ignores the stored blocks as leftovers of a crash
-        // (D-3), unless `batch`, the first height of a block's write, shows that they came from several writes. So
-        // treat a block without one as written alone.
+        // `batch` is the first height of the write that stored the block. If it is unknown, use the block's own height.
+        // Otherwise a node restored from this backup could take all blocks for one write that a crash interrupted, and
+        // ignore them (D-3).
         Ok(stored.map(|stored| Stored { batch: stored.batch.or(Some(height)), ..stored }))
     }
 
