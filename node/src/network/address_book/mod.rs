@@ -390,8 +390,9 @@ impl AddressBook {
     pub(super) fn resolved(&mut self, address: &Multiaddr, peer: PeerId) {
         let Some(known) = self.known.remove(&Target::Address(address.clone())) else { return };
         let entry = self.known.entry(Target::Peer(peer)).or_default();
-        // Carry the address's failure count over to the peer. Otherwise, if the peer belongs to another network, each
-        // connection would reset the count, and we would redial the address without backoff.
+        // Carry the address's failure count over to the peer. A node of another chain accepts each dial, is then
+        // rejected, and becomes a bare address again. If each dial reset the count, we would redial that node without
+        // backoff.
         entry.failures = entry.failures.max(known.failures);
         known.given.into_iter().for_each(|given| entry.give(given));
     }

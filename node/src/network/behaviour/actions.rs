@@ -40,7 +40,8 @@ impl Behaviour {
                     manager.peers.entry(peer).and_modify(|peer| peer.told = None);
                 }
             }
-            // A failed send needs no retry: a validator also repeats its announcement through gossip.
+            // The next two arms send the signed addresses of validators: our own, or all that we know. A failed send
+            // needs no retry, since validators also repeat these announcements through gossip.
             Action::Greet(peer) => _ = gossip.greetings.own().map(|note| send(peer, note)),
             Action::SendAnnouncements(peer) => _ = send(peer, gossip.greetings.stored()),
             Action::Report(event) => self.report(event),

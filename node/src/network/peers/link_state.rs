@@ -80,9 +80,9 @@ impl PeerManager {
         let breaks = self.extras.handles.reception.breaks();
         let mut due = Vec::new();
         for (id, peer) in self.peers.iter().filter(|(_, peer)| tells(peer) && peer.takes_part_in_gossip()) {
-            // Tell the peer how many other peers deliver votes to us. Inflate that number by our earlier outbound
-            // connections that are still waiting for a slot. A low number asks a peer without a free slot to evict
-            // another node for us, and we do not want several peers to do that at once.
+            // We tell each peer how many other peers deliver votes to us. If that number is low, a peer without a free
+            // slot evicts another node for us. Several peers must not do that at once, so also count those that we
+            // dialled before this one, and that have not yet told us whether they have a slot.
             let earlier = undecided.iter().filter(|other| **other < (peer.connected, *id)).count();
             let others = paths - usize::from(peer.is_path()) + earlier;
             let state = LinkState {

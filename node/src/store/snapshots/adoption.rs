@@ -164,8 +164,9 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         return remove(&next);
     }
     match own_ledger(dir, genesis)? {
-        // The node already has a chain, so merge the snapshot into it. The guard excludes one case, which the next arm
-        // finishes: a crash after the snapshot's blocks file was moved into place, but before its ledger was.
+        // The node already has a chain, so merge the snapshot into it. If the new blocks file is gone while our ledger
+        // is still the older one, a crash came between moving the two files into place. The next arm finishes that
+        // move.
         Some(own) if new_blocks.exists() || is_as_new(&own, &new_ledger)? => {
             join_databases(dir, own, &next, genesis).or_else(give_up)?;
             remove(&new_ledger)?;
@@ -173,7 +174,8 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         }
         own => {
             drop(own);
-            // If the blocks that are replaced were migrated to segments, migrate the new file too (D-26).
+            // If the old database stores blocks in segment files, switch the new one to that format too. Otherwise
+            // adopting a snapshot would undo the migration (D-26).
             if new_blocks.exists()
                 && BlockFiles::look_at(dir, genesis.hash()).is_ok_and(|own| own.is_some_and(|own| own.is_migrated()))
             {

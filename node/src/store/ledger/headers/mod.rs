@@ -90,8 +90,8 @@ impl Skips {
         let header_at = |height: Height| {
             let mut signed = signed_header(ledger, &*block(height)?.ok_or_else(|| missing(height))?)?;
             // Add the late precommits from the next block to this header's commit. A light client accepts the header
-            // only if enough validators that it already trusts have signed. The stored commit may have too few of
-            // those, if it is a bare quorum with newer validators. The genesis set has no newer ones.
+            // only if enough of the validators that it already trusts have signed, and a bare quorum may consist
+            // largely of others. That cannot happen while the set is still `first`, which the client trusts.
             if signed.next_validators != first.validators
                 && let Ok(Some(child)) = block(height.next())
                 && let Some(later) = &child.block.parent_commit
