@@ -59,8 +59,8 @@ pub(crate) struct EventLoop<'a> {
 impl<'a> EventLoop<'a> {
     pub fn new(decider: Decider, inbox: Inbox<'a>, view: &'a View, handler: &EffectHandler, clock: Clock) -> Self {
         Self {
-            // Start with a placeholder for the peers' heights, so that the first turn publishes the summary. The
-            // summary is published whenever the `Arc` of the heights differs from the one that it holds.
+            // A turn publishes the summary if its `Arc` of the peers' heights is not the same allocation as the current
+            // one. Give the summary a separate empty `Arc`, so that the first turn publishes it.
             summary: Summary::of(clock.now(), &decider.engine, Arc::default()),
             decider,
             inbox,

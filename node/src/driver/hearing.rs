@@ -181,10 +181,11 @@ impl GapDetector {
         // may arrive after their block, or be dropped as duplicates because a status response brought them first.
         self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
         let present = self.present_sources(state, &position);
-        // Decide from when we rely on a new source of votes. Normally that is after `SOURCE_OVERLAP_MS`: the old
-        // sources may be dead without our knowing yet, and relying on the new one at once would hide the votes lost
-        // meanwhile. There is no wait if we already report missed votes, if the connected validators have just reached
-        // over a third of the weight, or if we are giving up an old source that still works.
+        // Decide from when we rely on a new source of votes. Normally we wait for `SOURCE_OVERLAP_MS`: the old sources
+        // may be dead without our knowing yet, and relying on the new one at once would hide the votes lost meanwhile.
+        // If we already report missed votes, or are about to, there is nothing to hide. Nor do we wait in a handover,
+        // where the new source replaces one that has passed the checks above, or where validators have just become
+        // sources by together reaching a third of the weight (P-10).
         let is_handover =
             (has_weak_quorum && !had_weak_quorum) || self.sources.keys().any(|old| !present.contains(old));
         let counts_at_once = has_gap || !is_unbroken || is_handover;
@@ -199,8 +200,9 @@ impl GapDetector {
         let nodes =
             weighted.filter_map(|member| Some((self.directory.node_of(&member.key)?, Source::Validator(member.key))));
         // Count the connected validators as sources of votes only if they hold over a third of the weight together.
-        // With less, a payment could become final without a vote from any of them, and we would miss it. Validators of
-        // earlier releases are missing from `feeds` and always count, since they cannot say whether they relay votes.
+        // With less, a payment could become final without a vote from any of them, and we would miss it. Validators
+        // that run an earlier release always count: they may be relaying the others' votes, but do not report it, and
+        // so have no entry in `feeds`.
         let mut sources: Vec<_> =
             nodes.filter(|(peer, _)| self.has_weak_quorum || !position.feeds.contains_key(peer)).collect();
         if sources.is_empty() {

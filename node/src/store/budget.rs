@@ -48,9 +48,9 @@ impl Budget<'_> {
                 rows_bytes: published.overlay().base().block_rows_bytes(),
                 shortage_bytes: DISK_FREE_BYTES_WARNED.saturating_sub(free_bytes),
             };
-            // Delete the index rows of blocks that are already pruned: they count against the budget, so this may spare
-            // further blocks. Skip that if the disk is too full to wait. Also skip it if the stored chain has a gap,
-            // since it would delete the rows of the blocks that are still kept below the gap (D-28).
+            // Pruned blocks leave index rows behind, which count against the budget. Delete those first, so that fewer
+            // blocks have to be pruned. That is slow, so skip it if the disk is nearly full. Also skip it if the stored
+            // chain has a gap, since it would delete the rows of the blocks that are still kept below the gap (D-28).
             let has_gap = blocks.kept().ranges().count() > 1;
             if usage.cut(self.bytes).is_some() && usage.shortage_bytes == 0 && !has_gap {
                 sweep_waiting(published, blocks.first(), stopped)?;
@@ -62,7 +62,7 @@ impl Budget<'_> {
             let Some(cut) = usage.cut(self.bytes) else { break };
             let before = lowest();
             // If the stored chain has a gap, `prune` removes the blocks below it all at once or not at all (D-28). So
-            // raise the cut to the first block after the gap.
+            // raise the cut to `blocks.first()`, which is the first block after the last gap.
             prune(published, blocks, cut.max(blocks.first()).min(self.floor), genesis, stopped)?;
             if lowest() == before {
                 break;

@@ -309,7 +309,8 @@ impl StoreError {
         match self {
             Self::Corrupt { file, .. } => Some(*file),
             Self::Io { what: READ_BLOCK, .. } => Some(StoreFile::Blocks),
-            // Count a file from an older release as damaged, but not a newer one: a repair would destroy valid data.
+            // We cannot read a format that is too old, so treat that file as damaged: a repair rebuilds it or syncs
+            // again. A format that is too new only needs a newer program, so no repair should replace that file.
             Self::OtherVersion { file, found, supported } if found < supported => Some(*file),
             Self::Ledger(error) => error.damaged(),
             _ => None,
@@ -371,7 +372,8 @@ impl StoreFile {
                 "use the program that wrote it, and keep the file: it protects the validator from signing twice"
             }
             Self::Journal => "use the program that wrote it, or run `timed db repair` to rebuild this file",
-            // Advise a new sync. The node rebuilds an old-format ledger by itself, and fails only if it lacks blocks.
+            // Advise a new sync, since only peers can supply the missing data: old-format blocks are unreadable, and an
+            // old-format ledger causes this error only if the node lacks the blocks from which to rebuild it.
             Self::Blocks | Self::Ledger => {
                 "use the program that wrote it, or run `timed db repair --delete-blocks` to sync again from peers"
             }

@@ -126,8 +126,9 @@ pub(crate) fn staleness(
             return Some(Stale::Blocks);
         }
         let blocks = base.blocks(files, written.last).ok()?;
-        // If the blocks must be searched for our precommits, replay the latest ones into the ledger first. The search
-        // needs their validator sets, which the ledger on disk may lack after a crash.
+        // If the blocks are newer than the vote history, `judge` may search them for a precommit of ours that the
+        // history lacks. It needs each block's validator set, which the ledger on disk may lack after a crash. In that
+        // case, first replay the remaining blocks into the ledger.
         let needs_epochs = extent.is_newer_than(head.tip) && extent.may_outrun(history) && base.height() < written.last;
         let ledger = if needs_epochs { replay(base, &blocks, &params()?).ok()?.0 } else { Overlay::new(base) };
         judge(history, None, Some(StoredChain { extent, blocks: &blocks, ledger: &ledger })).ok()?
@@ -157,9 +158,10 @@ pub(super) fn judge(
     if head.doubt.is_some() || head.is_retired || history.provenance() == Some(Provenance::Vouched) {
         return Ok(None);
     }
-    // Compare the vote history's last entry number with the one that the node saves separately after each signature. A
-    // higher saved number proves that the history lacks a signature. However, numbering restarts when a lost history is
-    // replaced. So skip this while signing is disabled, and ignore numbers saved below the history's last block.
+    // After each signature, the node saves the vote history's tip and entry number in a separate file. A saved number
+    // above the history's own proves that the history lacks a signature. But numbering restarts when a lost history is
+    // replaced. So skip a replacement that may not sign yet (`is_complete` is false), and ignore numbers saved at a
+    // lower tip, which may stem from the lost history.
     if let Some(site) = site
         && history.is_complete()
     {
@@ -225,7 +227,8 @@ fn has_later_precommit(
         let block = blocks.block(height)?.ok_or_else(missing)?;
         let header = &block.block.header;
         let Some(own) = epoch(header.epoch)?.ok_or_else(missing)?.validators.index_of(key) else {
-            // The key is no validator in this epoch. Skip the epoch, or a new key's start would read every block.
+            // The key is no validator in this epoch, so it signed none of its blocks. Skip the epoch. Otherwise, a node
+            // that starts with a new key and an empty vote history would read every block of the chain.
             let Some(next) = epoch(header.epoch.next())? else { break };
             height = next.first;
             continue;

@@ -83,8 +83,8 @@ impl<'a, T> Share<'a, T> {
         // Stop asking this peer for parts that another peer has completed. Otherwise, if this peer is dishonest, it
         // could keep sending pieces of such a part forever.
         self.open.retain(|part, _| lock(&self.missing.parts).contains_key(part));
-        // Once this peer's incomplete parts hold `SNAPSHOT_PIECES_MAX` pieces, request only more of the longest one. A
-        // part can be verified only when it is complete, so this limits the unverified data that we store.
+        // A part can be verified only when it is complete. To limit unverified data, stop spreading requests over parts
+        // once this peer has sent `SNAPSHOT_PIECES_MAX` such pieces, and finish the part of which we have the most.
         let has_room = self.open.values().map(|open| open.received).sum::<u32>() < SNAPSHOT_PIECES_MAX;
         let number = has_room.then(|| self.waiting_part()).flatten().or_else(|| self.longest_part(elapsed))?;
         let open = self.open.entry(number).or_insert(OpenPart { pieces: None, received: 0, next: 0 });

@@ -15,7 +15,8 @@ impl Wallet {
         order.check()?;
         let id = order.id.as_deref().unwrap_or_default();
         let refusal = |why: &str| Error::input(format!("{txid} is not the payment of the id {id:?}: {why}"));
-        // Derive the keys up to the gap limit, since a copy of the wallet may have paid from an address unused here.
+        // A copy of the wallet may have paid from an address that is unused here. `is_own` recognizes only the keys
+        // that are in the cache of derived keys, so fill that cache up to the gap limit.
         self.keys.owners(self.owners().await?.len() + GAP);
         let mut open = self.journal.lock().await?;
         if let Some(done) = open.payment_of_id(id).await? {

@@ -60,8 +60,8 @@ impl Fits {
     /// Fails if a payment fits, unless the order is to be paid `again`.
     fn check(self, again: bool, mut warn: impl FnMut(String)) -> Result<(), Error> {
         let all: Vec<String> = self.finals.iter().chain(&self.pending).map(Txid::to_string).collect();
-        // List all matching payments in a warning, unless the error below names the only one. That error has room for
-        // just one txid, and is not returned at all if `again` is set.
+        // List all matching payments in a warning. Omit that if there is only one and `again` is not set: the error
+        // below then names it, or, if it is still pending, makes the caller wait for its outcome.
         if all.len() > usize::from(!again) {
             warn(format!("equal payments by copies of this wallet: {}", all.join(", ")));
         }
@@ -223,8 +223,9 @@ impl Search<'_> {
             let mut earlier = self.list(added, 0).await?;
             if let Err(lack) = chain.ensure_complete(&earlier, 0, 0).await {
                 progress.lacks_below = progress.lacks_below.max(earlier.first_block());
-                // Report the missing blocks only if one of the added addresses is in use. Each address that the wallet
-                // hands out adds an unused one to the search, so the warning would otherwise keep coming back.
+                // The search covers the addresses in use (`self.addresses`) and a window of unused ones, which moves
+                // with each new address. Report the missing blocks only if an address in use was never searched.
+                // Otherwise each move of that window would bring the warning back.
                 gap = gap.or((self.addresses > progress.addresses).then_some(lack));
             }
             next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
@@ -239,8 +240,9 @@ impl Search<'_> {
             Some(doubt) if is_strict => return Err(doubt),
             doubt => doubt,
         };
-        // Warn if this node has older blocks than those in which the wallet looked for its used addresses. In them, a
-        // copy of the wallet may have paid from an address that this search does not cover.
+        // We searched for payments only from the addresses that the wallet knows to be in use. It found those by
+        // scanning the blocks from `searched_from` on. If this node has older blocks, they may show further addresses,
+        // from which a copy of the wallet may have paid. So warn that the search may be incomplete.
         let is_unsearched = shown_from(listing.view.info.first_block.0) < self.wallet.searched_from().await?;
         if is_unsearched && !is_removed(Safeguard::SearchAgain) {
             doubt.get_or_insert_with(|| Error::input("not all its addresses were searched"));
@@ -275,8 +277,9 @@ impl Search<'_> {
     }
 
     async fn list(&self, owners: &[Owner], from: u64) -> Result<Listing, Error> {
-        // With many addresses, start at block 1 instead of 0. Only then does `Chain::list` skip the addresses without
-        // activity; querying each of them would be slow.
+        // `Chain::list` queries each address separately if it starts at block 0. From any later block, it first asks
+        // which addresses were active, and skips the rest. So with many addresses, start at block 1. We search for
+        // spends, and the genesis block has none.
         let from = from.max(self.has_many_addresses().into());
         self.wallet.chain.list(Query { from, first_page: 2 * SAVE_AFTER, ..Query::new(owners, Extent::ALL) }).await
     }

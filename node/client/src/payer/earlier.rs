@@ -60,7 +60,8 @@ impl Wallet {
         if order.kind != Kind::Refund && (!is_guarded_request(order) || order.memo.is_empty()) {
             return Ok((Vec::new(), None));
         }
-        // Derive the keys up to the gap limit, since a copy of the wallet may have paid from an address unused here.
+        // A copy of the wallet may have paid from an address that is unused here. `is_own` recognizes only the keys
+        // that are in the cache of derived keys, so fill that cache up to the gap limit.
         self.keys.owners(run.owners.len() + GAP);
         self.at_best_node(|must_know| self.look_up_at_one_node(run, must_know)).await
     }

@@ -93,8 +93,9 @@ impl Wallet {
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));
         }
-        // Take the journal's lock to find out whether the matching payment is an earlier try of this order. It could
-        // also be a separate, identical payment that another call is making. Without the lock, report the doubt.
+        // The matching payment is either an earlier try of this order, or an identical one that another call is still
+        // making. Only with the journal's lock can we see whether such a call is running (`is_idle`). If we cannot get
+        // the lock in time, report that we do not know.
         let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
             let doubt =
                 unfinished(record, format!("may be an earlier try; this one failed ({})", error.without_assurance()));

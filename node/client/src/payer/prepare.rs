@@ -55,7 +55,8 @@ impl Wallet {
             return Ok(Step::Wait(Error::Busy));
         }
         // Fetch the coins before searching for earlier payments. If a copy of the wallet pays this order just after the
-        // search, both have chosen from the same coins, so the two payments conflict and only one succeeds.
+        // search, both saw the same coins. Coin selection is deterministic, so their payments conflict, and only one
+        // succeeds.
         let offer = Box::pin(self.offer(run, resumed.as_ref(), &reserved(&open))).await?;
         let (copied, sightings) =
             join(Box::pin(self.find_copied(run, &open, resumed.as_ref())), Box::pin(self.look_up(run))).await;
@@ -105,8 +106,9 @@ impl Wallet {
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
-        // The new transaction avoids the coins of payments that other calls are processing. It may still spend the
-        // coins of an idle unfinished payment, so tell the caller whether there are any.
+        // The new transaction may spend coins of an earlier payment that was left unfinished, which can then never
+        // succeed. `has_others` says that such payments exist, so that their records are checked once this one is
+        // final.
         Ok(Step::Send { record, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
     }
 
@@ -159,8 +161,8 @@ impl Wallet {
         };
         let Some(paid) = paid else { return Ok(Continue(Some(record))) };
         if was_sent {
-            // Do not count the earlier payment as this order's result. Its caller was already told that it was sent, so
-            // this identical order is not a retry.
+            // The wallet has already reported the earlier payment as sent, so this identical order is not a retry. Mark
+            // the record, so that `conclude` does not return that payment as this order's result.
             record.mark_stale();
         }
         Ok(Break(Step::Proved(record, paid)))

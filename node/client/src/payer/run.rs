@@ -87,7 +87,8 @@ impl Wallet {
             Err(error) => (error, None),
         };
         let result = Box::pin(self.after_failure(order, error, unsigned, observer)).await;
-        // Wait for pending storage operations, so that a retry by another process finds this call's record released.
+        // This call held a lock on the payment's record, and releasing it may be a queued storage operation. Wait for
+        // that, or an immediate retry by another process would find the payment still in progress.
         self.journal.flush().await;
         result
     }
@@ -269,7 +270,7 @@ impl Wallet {
         let transaction = self.signed(attempt, order.validator.as_ref()).await?;
         run.unsigned = None;
         // If the transaction was signed for an earlier, equal order, wait for its outcome even if the caller asked not
-        // to wait. That outcome decides whether the present order is still to be paid.
+        // to wait. If it succeeds, the present order may be a retry, which must not be paid twice.
         let wait = if record.is_stale(transaction.txid()) { wait.max(COINS_WAIT) } else { wait };
         observer.sending(&transaction);
         match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {

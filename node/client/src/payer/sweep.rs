@@ -75,8 +75,9 @@ impl Wallet {
                         selection.change = Some(link.amount);
                         outputs.push(link);
                     }
-                    // Make this transaction the last. A further one would have to spend a small change output of this
-                    // one, and even the largest remaining coins are too small to fund that output.
+                    // The transactions form a chain: each spends a minimal output (the link) of the one before, so that
+                    // cancelling the first revokes all. These coins cannot fund both a link and a payment above the
+                    // dust limit, so make this transaction the last.
                     _ => {}
                 }
             }

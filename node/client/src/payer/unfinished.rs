@@ -181,8 +181,9 @@ impl Wallet {
         }
         let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
         let mut spender = None;
-        // Cancel the newest attempt first. If another payment has spent one of its coins, older attempts may still be
-        // valid, so go on until all of them are ruled out.
+        // All attempts that can still succeed share their first coin, so a cancellation of the newest normally rules
+        // out all. But it may lose to another payment that spends only one of its other coins. Older attempts may then
+        // still be valid, so go on until all of them are ruled out.
         for attempt in attempts.iter().rev() {
             let cancellation = self.signed(&self.cancellation(attempt, fee_rate).await?, None).await?;
             let own = std::slice::from_ref(&cancellation);

@@ -85,8 +85,8 @@ pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, O
 async fn fetch_description(address: &Multiaddr) -> Outcome {
     let key = Keypair::generate_ed25519();
     let transport = transport(&key).map_err(|error| FetchError::Unreachable(error.to_string()))?;
-    // Set a generous request timeout. It cannot end the fetch, because a failed request is repeated. The fetch is
-    // limited by `piece_time` and `whole_time` below.
+    // A request that times out is repeated from its start, so a short timeout could keep a slow piece from ever
+    // arriving. Make it long; `piece_time` and `whole_time` below limit the fetch.
     let config = Config::default().with_request_timeout(Duration::from_millis(DESCRIPTION_MS_MAX));
     let behaviour = Descriptions::new([(DESCRIPTION, ProtocolSupport::Outbound)], config);
     let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), transport::lazy_swarm_config());

@@ -298,7 +298,8 @@ impl Gossip {
         let unpacked = self.short_votes.unpack(&manager.validators.load(), peer, message, now);
         match unpacked {
             Unpacked::Bundle(bundle) => return Some(bundle),
-            // Ask the peer for a bundle in full, or answer such a request. A failed send needs no retry: it only loses
+            // Vote bundles arrive with abbreviated ids. `reply` is either our request for the full form of one that we
+            // could not expand, or the full form that the peer requested. A failed send needs no retry: it only loses
             // votes, and the engine requests missing votes by itself (F-6).
             Unpacked::Reply(reply) => _ = publish_to(votes, topic, reply, |other| *other == peer),
             Unpacked::OverQuota => {

@@ -121,8 +121,8 @@ fn config(genesis: &GenesisHash, channel: Channel) -> Result<gossipsub::Config, 
         // Keep 6 to 12 peers in the mesh. gossipsub adds peers only when there are fewer than 6, so the mesh is sure to
         // hold all other nodes only in a network of up to seven. With a hundred, a message takes two or three hops.
         config.mesh_outbound_min(3).mesh_n_low(6).mesh_n(8).mesh_n_high(12);
-        // Send IHAVE to six peers outside the mesh, instead of gossipsub's default of a quarter of all. With 256 peers,
-        // the lists of ids would outweigh the messages. A node requests what it misses (N-13).
+        // Send IHAVE to exactly six peers outside the mesh. `gossip_factor(0.0)` below keeps gossipsub from raising
+        // that to a quarter of all peers, where the lists of ids would outweigh the messages (N-13).
         config.gossip_lazy(6).message_id_fn(message_id).idontwant_message_size_threshold(4 * 1024);
         config
             .heartbeat_interval(HEARTBEAT)

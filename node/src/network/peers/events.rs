@@ -22,8 +22,9 @@ impl PeerManager {
         }
         self.config.peer_rules.connected(id);
         match self.peers.get(&id) {
-            // The peer is connected through a relay, and now also directly. Close both connections to get rid of the
-            // relayed one. Both sides then redial, and the direct dial wins, since relayed dials are delayed (N-39).
+            // The peer is connected through a relay, and now also directly. We want only the direct connection, but
+            // `Disconnect` closes all of a peer's connections. Both sides then redial, and the direct dial wins, since
+            // relayed dials are delayed (N-39).
             Some(peer) if peer.is_relayed() && !endpoint.is_relayed() => self.actions.push_back(Action::Disconnect(id)),
             Some(_) => {}
             None => {
@@ -63,9 +64,9 @@ impl PeerManager {
         let feed = self.upstreams.feed_of(&id);
         if feed.is_some() && gone.role == Role::Validator && !gone.links.are_silent(now) {
             self.upstreams.retired_feed = feed;
-            // Tell the driver at once that this validator has stopped relaying votes to us without losing any. It
-            // answered pings until the end, so it closed the connection in good order. If the driver only saw the peer
-            // disappear, it would report that we may have missed votes (P-10).
+            // This validator was relaying votes to us, and answered pings until it disconnected. So take it as an
+            // orderly close, in which no vote was lost. Tell the driver before removing the validator from our relays.
+            // Otherwise the driver would see a relay vanish, and report that we may have missed votes (P-10).
             self.publish_position(now);
         }
         self.upstreams.interrupt(&id);

@@ -212,9 +212,9 @@ impl PeerManager {
     }
 
     fn choose_upstreams(&mut self, now: Instant) {
-        // Note the time whenever a connected validator is unresponsive or has no slot for us. We get no votes from it,
-        // so `needs_relays` then asks other peers to relay them. Keep the note for a few seconds, because the regular
-        // check for missing validators takes up to a second to notice that the connection has ended.
+        // A validator that is unresponsive, or has no slot for us, sends us no votes, and its connection will soon
+        // close. Note the time, so that `needs_relays` asks other peers to relay its votes. Keep the note for a few
+        // seconds after the connection has closed, until the periodic check for disconnected validators takes over.
         let is_doubtful = |peer: &Peer| peer.is_frozen(now) || peer.state.is_some_and(|state| state.is_full);
         self.doubted_at.take_if(|at| now >= *at + VISIT);
         if self.peers.values().any(|peer| peer.role == Role::Validator && is_doubtful(peer)) {

@@ -99,7 +99,8 @@ impl PeerManager {
         self.search(paths < PEERS_WANTED, now);
 
         // Decide whether we may close a peer that delivers no votes. If enough others deliver, we always may. Otherwise
-        // close only one per `PATIENT_INTERVAL`: the validators may all be down, and a new peer would be no better.
+        // close only one per `PATIENT_INTERVAL`: the validators may all be down, and a new peer would be no better. If
+        // we have connections to validators that we do not need (`spare`), close those first.
         let may_replace = paths >= PEERS_WANTED || (spare == 0 && self.seeking.replace_at <= Some(now));
         let has_source = self.extras.handles.reception.sources().is_some_and(|sources| !sources.relays.is_empty());
         let is_surplus = |id: &PeerId, peer: &Peer| match peer.hops {

@@ -181,8 +181,8 @@ fn victim(peers: &Peers, subscribers: &Subscribers, safe: usize, crowds: &Crowds
     let exposed = holders.into_iter().enumerate().filter_map(|(seniority, (id, peer))| {
         let reasons = Dispensability::of(peer, crowds, now);
         let is_safe = seniority < safe && !reasons.is_unidentified && reasons.penalty == 0;
-        // Among equals, keep peers that get their votes from this node. Break remaining ties randomly. If the newest
-        // peer always lost, every node without a free slot would evict the same one.
+        // Among equals, keep peers that get their votes from this node. Break remaining ties randomly, not by age: a
+        // newcomer dials many nodes at once and is the newest peer of each, so all of them would evict it.
         (!is_safe && peer.role == Role::Stranger).then(|| (reasons, !subscribers.is_served(id), peer.tie_breaker, *id))
     });
     exposed.max().map(|(reasons, .., id)| (reasons, id))

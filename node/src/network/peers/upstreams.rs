@@ -187,8 +187,8 @@ impl Upstreams {
             Some((best, new)) => {
                 // Replace this upstream (a peer that relays votes to us) with a better one only if that loses no votes.
                 // That holds if we can rely on the other upstream for all votes, or could not rely on this one anyway.
-                // If we relay votes ourselves, the swap must also not add a hop to our route from the validators. Our
-                // subscribers would take a longer route as a sign of lost votes.
+                // If we relay votes ourselves, the swap must also not raise our hop count. Our subscribers cannot tell
+                // such a rise from a routing loop, and would report that they may have missed votes.
                 let is_covered = own.sources.contains(&other) || !own.sources.contains(&id);
                 let hops = |id| peers.get(&id).and_then(|peer| peer.hops).unwrap_or(HOPS_MAX);
                 let is_longer = hops(new).min(hops(other)) > hops(id) && !own.is_root;

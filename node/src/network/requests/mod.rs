@@ -162,8 +162,8 @@ impl Requests {
                 let Sent { id, .. } = self.outbound.done(request_id)?;
                 Some(Event::RequestFailed { id, failure: failure(&error) })
             }
-            // We have finished answering a request, successfully or not, so start the peer's next queued request. If
-            // the request failed before we had answered it, `on_tick` removes it later.
+            // One of the peer's requests has ended: our response was sent, or the stream failed. So serve its next
+            // queued request, if its limit of concurrent downloads allows that.
             Exchange::InboundFailure { peer, .. } | Exchange::ResponseSent { peer, .. } => {
                 self.next_in_backlog(manager, peer)
             }

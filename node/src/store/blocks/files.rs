@@ -246,9 +246,9 @@ impl BlockFiles {
     /// Stores salvaged blocks, in ascending order, in the layout that the directory has.
     pub fn restore(&self, blocks: &[&CommittedBlock]) -> Result<(), StoreError> {
         match blocks.last() {
-            // Record the last block as the start of the latest write, since the true start is unknown. At startup, a
-            // vote history that ends two or more blocks below it is detected as an old copy (D-16). With a lower
-            // height, such a copy could go unnoticed, and the validator could sign twice.
+            // The store records where its latest write began, since a crash may keep the blocks of that write out of
+            // the vote history. A history that also lacks earlier blocks is detected as an old copy (D-16). The true
+            // start is lost, so use the last block. A lower height could let an old copy pass, and sign twice.
             Some(last) if !self.is_migrated() => {
                 self.write_table(|database| table::write(database, blocks, last.block.header.height))
             }

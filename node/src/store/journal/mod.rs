@@ -85,8 +85,7 @@ pub(super) enum Provenance {
 }
 
 impl Provenance {
-    /// Returns its record, with a text in place of a hash. Height 0 has no prevotes, so no release
-    /// acts on it.
+    /// Returns its record, with a text in place of a hash. Height 0 has no prevotes, so no release acts on it.
     const fn record(self) -> Record {
         let text = match self {
             Self::Imported => b"timecoin history: was imported  ",
@@ -417,7 +416,8 @@ impl JournalFile {
     ) -> Result<(), StoreError> {
         let started = Instant::now();
         if let Some((_, suspension)) = self.ahead.take() {
-            // The log has votes beyond the stored blocks, and no caller took them for replay. Drop them; stop signing.
+            // The log has votes for blocks that we lack, and nobody called `take_ahead` to replay them once those
+            // arrive. Drop them, and disable signing, since a new vote could contradict a dropped one (D-16).
             self.head = self.head.reset(self.blocks.tip(), Cause::NewerThanBlocks);
             let record = suspension.map(|suspension| Record::Suspension(Some(suspension)));
             self.file.replace(entry(&self.head, record.iter().map(NewItem::of)))?;

@@ -100,7 +100,8 @@ impl Maintenance {
         if is_current && file == StoreFile::Ledger {
             let base = Base::of(&database)?;
             statistics.checkpoint = Some(base.height());
-            // Count only live rows. With tombstones and the rows that they hide, the index would seem to be wrong.
+            // The operator expects this index to have one row per unspent output. Its tables also hold tombstones and
+            // the deleted rows that those hide, so count only the live rows.
             if let Some(index) = tables.iter_mut().find(|table| table.name == OWNER_UTXOS.name()) {
                 index.rows = file.read(|| base.owner_utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1)))?;
             }

@@ -279,7 +279,7 @@ impl Files {
         dir.map_or(Ok(()), |dir| check_mounted(dir, &files, base.height()))?;
         let written = files.written(base.height())?;
         // Warn if intact blocks lie beyond a damaged or missing one. Searching for them lists the whole folder, so do
-        // it only if the ledger is new or the next block is unreadable.
+        // it only where trouble is likely: reading the next block fails, or the ledger must be rebuilt from all blocks.
         if (is_new_ledger || files.read(written.last.next()).is_err())
             && let Some(last) = files.last_beyond(written)?
         {
@@ -297,9 +297,9 @@ impl Files {
             last_signed = Some(LastSigned::open(dir, configured, network, &journal)?);
         }
         let (fit, tip) = fit::fit(&mut journal, extent)?;
-        // `blocks.redb` stores a height up to which all blocks are in the write-ahead log (D-10). If blocks below it
-        // were lost, lower it now, since storing them again will not update it. Otherwise their replacements would
-        // count as logged before they are.
+        // `blocks.redb` stores a height up to which all blocks are in the write-ahead log (D-10). If blocks below that
+        // height were lost, lower it to the tip. Otherwise a block that we fetch again would count as logged as soon as
+        // it is stored, even if a crash then prevents its log entry.
         if files.is_migrated() && files.recorded_tip()? > written.last {
             files.record_tip(tip)?;
         }
@@ -313,9 +313,9 @@ impl Files {
         let published = Arc::new(Published::new(database, base));
         let checkpoints = checkpoints(&published)?;
         let mut ledger = LedgerStore::new(Arc::clone(&published), Arc::clone(&blocks), checkpoints, lock.clone());
-        // If the vote history is behind the blocks for a valid reason, such as an import, apply all blocks to the
-        // ledger now. Its votes must be replayed on the latest state: on an older one, the consensus engine would drop
-        // the locks and votes of later heights (D-16).
+        // The vote history may be older than the blocks for a valid reason, such as its import from another machine.
+        // The votes in it must then be replayed after the last block (D-16). So bring the ledger up to that block now:
+        // on an older state, the consensus engine would drop those votes and locks as being for a future height.
         let has_moved = fit == Fit::Behind && extent.may_outrun(&journal);
         if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || has_moved) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
@@ -416,8 +416,8 @@ pub(super) fn shrink_ledger(ledger: &mut DatabaseFile) -> Result<(), StoreError>
 
 /// Lists the blocks that an earlier run or a repair found damaged (D-27).
 fn list_damage(blocks: &BlockStore, dir: Option<&Path>) {
-    // If the block at the ledger's height is damaged, the blocks before it may be lost too. So also mark those after
-    // the last intact one. No other block has been read yet, so a damaged one can only be that block.
+    // So far, opening has read only one block: the one at the ledger's checkpoint. If that is damaged, the end of the
+    // block files may be lost. So mark all blocks from the last intact one up to the checkpoint as damaged.
     if let Some(checkpoint) = blocks.damaged().iter().next() {
         let last = blocks.files().last().ok().flatten().unwrap_or_default();
         blocks.list_damaged(&std::iter::once(last.next()..=checkpoint).collect());

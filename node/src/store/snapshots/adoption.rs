@@ -222,9 +222,9 @@ fn put_in_place(file: StoreFile, next: &Path, dir: &Path) -> std::io::Result<()>
         std::fs::copy(&source, &staged)?;
         std::fs::File::options().write(true).open(&staged)?.sync_all()?;
         sync_directory(directory_of(&staged))?;
-        // Delete the source of the blocks file before the rename. If a crash left it in both places, the next start
-        // would mistake the installed file for a chain that the node had before. Keep the source of the ledger, which
-        // shows that the snapshot's installation is unfinished.
+        // After a crash, `finish` learns how far the installation got from the files that are left in `next`. If it
+        // found the snapshot's blocks both there and installed, it would take the installed ones for the node's own
+        // chain. So delete that source before the rename. Keep the ledger's source, which marks the job as unfinished.
         if file == StoreFile::Blocks {
             std::fs::remove_file(&source)?;
             sync_directory(next)?;

@@ -245,7 +245,8 @@ impl KeptSnapshots {
         if self.chain.dir().into_iter().flat_map(disks_of).any(|disk| is_same_disk(&disk, dir)) {
             return check_room(dir, bytes);
         }
-        // This disk has no chain data, but may have the vote history. So require only the free space that this needs.
+        // This disk has no chain data, so the large reserve that `check_room` keeps for the chain is not needed. The
+        // validator's vote history may be here, though, so leave its smaller reserve free after writing the snapshot.
         check_free(dir, bytes.saturating_add(HISTORY_FREE_BYTES_MIN))
     }
 

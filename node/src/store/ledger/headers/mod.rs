@@ -130,8 +130,9 @@ impl Skips {
         let parent = Height(height.0.saturating_sub(1));
         let mut path = Vec::new();
         while let Some(end) = self.get(&trusted).filter(|end| end.header.height < height && leads_on(end)) {
-            // At the last cached step of the path, try to jump straight to the target's parent instead. The cached step
-            // may be short only because trusted validators were offline then, and they may have signed again since.
+            // Each cached header is the farthest one that enough of the trusted validators had signed at the time. If
+            // some were offline then and have signed again since, a longer skip is now possible. So at the last cached
+            // header, try to skip to just before the target instead.
             if parent > begin && self.get(&end.names()).is_none() {
                 let farther = header_at(parent)?;
                 if trusted.can_skip_to(&farther) {

@@ -113,8 +113,9 @@ pub fn insert<const N: usize, V: Value + 'static>(
     let count = batch.rows.len() as u64;
     let bottom_rows = write.open_table(index)?.len()?;
     let capacity = |level| (bottom_rows / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN);
-    // Choose the LSM level for the batch. Pass over empty levels that are too small, since they would at once merge it
-    // into the next. Keep a small batch out of level 0: that costs little, and lets small tests exercise merging.
+    // Choose the LSM level for the batch; level 0 is the bottom and the largest. Pass over empty levels that are too
+    // small for it, since they would at once merge it downwards. Never write a small batch straight to level 0, so that
+    // even tests with little data exercise merging.
     let lowest = if batch.rows.len() > STEP_ROWS { 0 } else { 1 };
     let mut top = LEVELS - 1;
     while top > lowest && capacity(top) < count && open(write, index, top)?.is_empty()? {

@@ -70,9 +70,9 @@ impl Source {
         let last = in_segments.max(in_table.map(Height)).unwrap_or_default();
         let of_table = self.table.meta(META_BATCH).map(|value| value.and_then(batch_in));
         let batch = match in_segments {
-            // `batch` is the height at which the latest write of blocks began; all blocks below it are safely in the
-            // write-ahead log. Both the segment file and `blocks.redb` store it. Take the higher value, since a
-            // shutdown may raise it only in `blocks.redb` (D-10).
+            // Find `batch`, the height from which blocks may not be in the write-ahead log yet. Each write of blocks
+            // stores it in the segment file. A shutdown, after which all blocks are logged, stores a higher value in
+            // `blocks.redb`. So take the higher of the two (D-10).
             Some(height) if height == last => {
                 self.segments.read(last)?.and_then(|stored| stored.batch).max(of_table.unwrap_or_default())
             }
@@ -93,9 +93,9 @@ impl Source {
                 bytes,
             }),
         };
-        // `batch` is the first height of the write that stored the block. If it is unknown, use the block's own height.
-        // Otherwise a node restored from this backup could take all blocks for one write that a crash interrupted, and
-        // ignore them (D-3).
+        // `batch` is the first height of the write that stored the block. At startup, a node ignores the blocks of the
+        // last write unless its log confirms them (D-3). Without a `batch`, that could hit all blocks of this backup,
+        // so record such a block as a write of its own.
         Ok(stored.map(|stored| Stored { batch: stored.batch.or(Some(height)), ..stored }))
     }
 
