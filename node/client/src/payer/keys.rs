@@ -143,6 +143,8 @@ impl Keyring {
     }
 
     /// Completes the signatures of a draft. `validator` is the key of a bond.
+    ///
+    /// Its errors must not say that nothing was sent: an earlier try may have sent this very transaction.
     pub(super) async fn sign(&self, draft: &mut Draft, validator: Option<&SecretKey>) -> Result<(), Error> {
         for count in [0, ADDRESSES_MAX] {
             let derived = self.derived(count);
@@ -163,19 +165,17 @@ impl Keyring {
             let asked = txids(draft);
             signer.sign(draft).await?;
             if txids(draft) != asked {
-                return Err(Error::input("the signer changed the payment, so it was not sent"));
+                return Err(Error::input("the signer changed the payment"));
             }
         }
         if let Some(shortfall) = draft.shortfall() {
             return Err(Error::input(format!(
-                "the group's payment has {shortfall}, so it was not sent. Write it into a file with --unsigned FILE"
+                "the group's payment has {shortfall}; write it into a file with --unsigned FILE"
             )));
         }
         match draft.missing().first() {
             None => Ok(()),
-            Some(key) => {
-                Err(Error::input(format!("the payment lacks the signature of the key {key}, so it was not sent")))
-            }
+            Some(key) => Err(Error::input(format!("the payment lacks the signature of the key {key}"))),
         }
     }
 }

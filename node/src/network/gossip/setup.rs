@@ -284,8 +284,9 @@ mod tests {
         }
     }
 
+    /// Checks the weights that N-15 states.
     #[test]
-    fn a_rejected_message_weighs_and_a_quiet_or_crowded_address_does_not_n_15() {
+    fn a_rejected_message_weighs_and_a_quiet_or_crowded_address_does_not() {
         let topic = topic_score();
         assert!(topic.invalid_message_deliveries_weight < 0.0);
         assert!(topic.mesh_message_deliveries_weight == 0.0 && topic.mesh_failure_penalty_weight == 0.0);

@@ -2,16 +2,17 @@
 
 use crate::page::{scripts, section};
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by, key, owner};
-use crate::shop::signers::{SIGNERS, TOKEN_PROGRAMS, sh, shell, start_agent_and_token};
+use crate::shop::proxy::hoarder;
+use crate::shop::signers::{SIGNERS, TOKEN_PROGRAMS, sh, shell, start_agent_and_token, write_signer};
 use serde_json::{Value, json};
 use timecoin_client::wallet::{Draft, read_key};
 use timecoin_harness::{Process, Ran, has_programs, run, until};
 use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::{decode, encode};
-use timecoin_protocol::group::{ABSENT, Entry, Group};
+use timecoin_protocol::group::{ABSENT, Entry, Group, member_digest};
 use timecoin_protocol::keys::{PublicKey, Signature};
-use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody};
+use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody, spend_digest};
 
 const PAGE: &str = include_str!("../../../docs/GROUPS.md");
 /// The numbers of the members' keys. No other test money belongs to them.
@@ -240,6 +241,29 @@ fn a_member_signs_no_file_in_which_its_key_is_wanted_twice_or_change_goes_astray
     sign(&net, 12, "forged.json").fails_with("does not name its members");
     forge(&net, "forged.json", honest.body.clone(), Entry::new(group_of(2, [11, 12, ANN]), |_| ABSENT).slots());
     sign(&net, 12, "forged.json").fails_with("damaged");
+}
+
+/// Regression test: the retry said that the payment was not sent.
+#[test]
+fn a_retry_by_one_member_does_not_deny_a_submitted_payment() {
+    let (net, _) = with_team();
+    team(&net, "send PAYEE 1 --id a --unsigned pay.json").ok();
+    sign(&net, 11, "pay.json").ok();
+    sign(&net, 12, "pay.json").ok();
+    let (hoarder, kept) = hoarder(&net);
+    team(&net, &format!("--rpc {hoarder} submit pay.json --wait 0"));
+    assert!(!kept.lock().unwrap().is_empty());
+
+    let txid = read(&net, "pay.json").txid();
+    let digest = member_digest(&spend_digest(&txid, &net.genesis.hash()), &group_of(2, MEMBERS).key());
+    std::fs::write(net.path("signature"), key(11).sign(&digest).0).unwrap();
+    write_signer(&net, "cat > digest; cat signature");
+    let retry = team(&net, "--signer ./signer send PAYEE 1 --id a").err;
+    assert!(
+        retry.contains("1 of 2 signatures") && retry.contains(&format!("{txid} may still become final")),
+        "{retry}"
+    );
+    assert!(!retry.contains("not sent") && !retry.contains("nothing was sent"), "{retry}");
 }
 
 #[test]

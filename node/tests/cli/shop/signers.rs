@@ -32,7 +32,7 @@ pub fn sh(net: &Net, script: &str) -> Ran {
     run(&mut shell(net, script))
 }
 
-fn write_signer(net: &Net, script: &str) {
+pub fn write_signer(net: &Net, script: &str) {
     std::fs::write(net.path("signer"), format!("#!/bin/sh\n{script}\n")).unwrap();
     std::fs::set_permissions(net.path("signer"), std::fs::Permissions::from_mode(0o755)).unwrap();
 }
