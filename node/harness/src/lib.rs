@@ -4,7 +4,7 @@
 //! - [`command`] is the only way to name a program. One beyond the base system needs [`has_programs`] first.
 //! - [`Process`] and [`run`] start programs, and kill them and their children when the test passes or fails.
 //! - [`NetworkDirectory`], [`Node`] and [`Dev`] launch `timed` on free ports. A test that fails prints the logs.
-//! - [`link`] forwards connections, and delays, loses or ends them.
+//! - [`link()`] forwards connections, and delays, loses or ends them.
 //! - [`http`] and [`socket`] are clients that send exactly the given bytes, and [`html`] follows links.
 //! - [`heavy`] and [`await_room_for_cluster`] limit the number of tests that need the processor.
 //!
