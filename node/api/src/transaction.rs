@@ -29,9 +29,6 @@ results! {
         /// Its signatures, in the order of the keys. That of a group key is zeros.
         #[serde(default)]
         pub signatures: Vec<Signature>,
-        /// The groups among its signers. Absent if there are none.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        pub groups: Vec<Group>,
         /// Its canonical bytes, in hexadecimal. Unless the call asks for `entries`, a group has 64 zeros for its entry.
         pub hex: String,
     }
@@ -163,6 +160,17 @@ results! {
         /// Its times.
         #[serde(flatten)]
         pub times: Times,
+    }
+
+    /// A transaction with its status, the owners of its inputs, and the groups that sign it.
+    #[schemars(inline)]
+    pub struct TransactionWithGroups {
+        /// Its contents and status.
+        #[serde(flatten)]
+        pub details: TransactionDetails,
+        /// The groups among its signers. Absent if there are none.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub groups: Vec<Group>,
     }
 
     /// A transaction that was not accepted.

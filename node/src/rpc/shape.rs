@@ -58,6 +58,11 @@ fn group(entry: &Entry) -> api::Group {
     api::Group { key: group.key(), need: group.threshold().need, members, _more: () }
 }
 
+/// Returns the groups among a transaction's signers.
+pub fn groups(transaction: &Transaction) -> Vec<api::Group> {
+    transaction.entries().map(|entry| group(&entry)).collect()
+}
+
 /// Converts a transaction. A coinbase's only input shows its memo instead of an outpoint.
 pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase: bool) -> api::Transaction {
     let body = &transaction.body;
@@ -77,7 +82,6 @@ pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase:
         memo: hex::encode(&body.memo),
         memo_text: if is_coinbase { None } else { memo_text(&body.memo).map(str::to_owned) },
         signatures: signatures.map(|(&key, &signature)| api::Signature { key, signature, _more: () }).collect(),
-        groups: transaction.entries().map(|entry| group(&entry)).collect(),
         hex: hex_of(&short),
         _more: (),
     }

@@ -11,7 +11,10 @@ use crate::rpc::method::{Access, Args, Param, optional, required};
 use crate::rpc::params::Verbosity;
 use crate::rpc::shape::{self, hex_of};
 use crate::view::{Outcome, Pinned};
-use timecoin_api::{self as api, Inputs, KnownTransaction, Location, RawTransaction, StatusName, TransactionDetails};
+use timecoin_api::{
+    self as api, Inputs, KnownTransaction, Location, RawTransaction, StatusName, TransactionDetails,
+    TransactionWithGroups,
+};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
@@ -180,8 +183,8 @@ methods![
     },
 ];
 
-/// Looks up a transaction in the pool or a block.
-fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<KnownTransaction, RpcError> {
+/// Looks up a transaction in the pool or a block, and returns it with the groups among its signers.
+fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<(KnownTransaction, Vec<api::Group>), RpcError> {
     let shape = |transaction: &Transaction, is_coinbase| {
         let shaped = shape::transaction(transaction, context.network(), is_coinbase);
         if with_entries { shape::with_entries(shaped, transaction) } else { shaped }
@@ -191,13 +194,9 @@ fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<KnownTrans
         let location =
             Location { confirmations: 0, blockhash: None, position: None, time: None, time_ms: None, _more: () };
         let transaction = shape(&entry.transaction, false);
-        return Ok(KnownTransaction {
-            transaction,
-            status: status_name(&entry.status),
-            height: None,
-            location,
-            _more: (),
-        });
+        let known =
+            KnownTransaction { transaction, status: status_name(&entry.status), height: None, location, _more: () };
+        return Ok((known, shape::groups(&entry.transaction)));
     }
     let stored = chain.transaction(txid)?.ok_or_else(RpcError::unknown_transaction)?;
     let time_ms = stored.block.block.header.time_ms;
@@ -210,27 +209,23 @@ fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<KnownTrans
         _more: (),
     };
     let transaction = shape(&stored.transaction, stored.position == 0);
-    Ok(KnownTransaction {
-        transaction,
-        status: StatusName::Committed,
-        height: Some(stored.height),
-        location,
-        _more: (),
-    })
+    let height = Some(stored.height);
+    let known = KnownTransaction { transaction, status: StatusName::Committed, height, location, _more: () };
+    Ok((known, shape::groups(&stored.transaction)))
 }
 
 fn raw_transaction(context: &Context, args: &Args) -> Result<RawTransaction, RpcError> {
     let verbose = args.optional::<Verbosity>("verbose")?.unwrap_or(Verbosity(0));
-    let known = find(context, &args.required("txid")?, args.optional(ENTRIES.name)?.unwrap_or(false))?;
+    let (known, _) = find(context, &args.required("txid")?, args.optional(ENTRIES.name)?.unwrap_or(false))?;
     Ok(match verbose {
         Verbosity(0) => RawTransaction::Hex(known.transaction.hex),
         _ => RawTransaction::Decoded(Box::new(known)),
     })
 }
 
-fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, RpcError> {
+fn transaction(context: &Context, args: &Args) -> Result<TransactionWithGroups, RpcError> {
     let txid: Txid = args.required("txid")?;
-    let KnownTransaction { mut transaction, height, location, .. } = find(context, &txid, false)?;
+    let (KnownTransaction { mut transaction, height, location, .. }, groups) = find(context, &txid, false)?;
     if let Inputs::Payment(inputs) = &mut transaction.vin {
         inputs.iter_mut().try_for_each(|input| add_owner(context, input))?;
     }
@@ -243,7 +238,8 @@ fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, Rpc
         None => context.pinned().pool.get(&txid).ok_or_else(RpcError::unknown_transaction)?.outcome(),
     };
     let api::Finality { status, times, .. } = current_finality(context, txid, &outcome);
-    Ok(TransactionDetails { transaction, location, status, times, _more: () })
+    let details = TransactionDetails { transaction, location, status, times, _more: () };
+    Ok(TransactionWithGroups { details, groups, _more: () })
 }
 
 /// Adds the owner and the lock of the output that an input spends.

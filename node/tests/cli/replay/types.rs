@@ -30,7 +30,7 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "getrawmempool" => parse::<api::Pool>,
         "getrawtransaction" => parse::<api::RawTransaction>,
         "getreceipt" => parse::<api::Receipt>,
-        "gettransaction" => parse::<api::TransactionDetails>,
+        "gettransaction" => parse::<api::TransactionWithGroups>,
         "gettransactionfinality" | "waittransactionfinality" | "finality" => parse::<api::FinalityWithReceipt>,
         "gettxout" => parse::<Option<api::TxOut>>,
         "gettxoutsetinfo" => parse::<api::OutputSet>,
