@@ -95,7 +95,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         fleet.install(node, &new).await.unwrap();
     }
     let warned = await_info(&fleet, last, "a warning", |info| info["upgrade"]["known"] == false).await;
-    let warning = format!("ready for rule set {}, and this node is not", rules_before + 1);
+    // Peers list only their newest two sets (U-4), so a node that is further behind hears of the older of those.
+    let first_listed = (rules_before + 1).max(u64::from(RuleSet::NEWEST.number()) - 1);
+    let warning = format!("ready for rule set {first_listed}, and this node is not");
     assert!(warned["warnings"].to_string().contains(&warning), "{warned}");
     let mut ordinary_us = Vec::new();
     for _ in 0..3 {
