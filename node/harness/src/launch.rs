@@ -1,7 +1,7 @@
 //! Launches `timed` on ports that the system chooses, and reads its state.
 
 use crate::http::fetch;
-use crate::process::LOG_LINES;
+use crate::process::print_log_end;
 use crate::programs::{SCRATCH, timed};
 use crate::{Process, command, poll, run, text, until};
 use serde_json::Value;
@@ -105,8 +105,7 @@ impl Drop for NetworkDirectory {
         }
         for node in self.path("").read_dir().into_iter().flatten().flatten() {
             let log = read_to_string(node.path().join("node.log")).unwrap_or_default();
-            let last = log.lines().skip(log.lines().count().saturating_sub(LOG_LINES));
-            last.for_each(|line| eprintln!("{}: {line}", node.file_name().display()));
+            print_log_end(&node.file_name().to_string_lossy(), &log);
         }
     }
 }

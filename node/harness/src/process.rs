@@ -9,7 +9,14 @@ use std::time::{Duration, Instant};
 use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
 /// Number of lines that a failed test prints from the end of each log.
-pub(crate) const LOG_LINES: usize = 15;
+const LOG_LINES: usize = 15;
+
+/// Prints the last lines of a log, each after the name of its `source`.
+pub(crate) fn print_log_end(source: &str, log: &str) {
+    for line in log.lines().skip(log.lines().count().saturating_sub(LOG_LINES)) {
+        eprintln!("{source}: {line}");
+    }
+}
 
 /// A running child. It is killed with its descendants when this is dropped.
 pub struct Process {
@@ -98,9 +105,7 @@ impl Drop for Process {
         if std::thread::panicking()
             && let Some(Ok(log)) = self.log.as_ref().map(|log| log.recv_timeout(Duration::from_secs(1)))
         {
-            let log = String::from_utf8_lossy(&log);
-            let last = log.lines().skip(log.lines().count().saturating_sub(LOG_LINES));
-            last.for_each(|line| eprintln!("process {}: {line}", self.id()));
+            print_log_end(&format!("process {}", self.id()), &String::from_utf8_lossy(&log));
         }
     }
 }
