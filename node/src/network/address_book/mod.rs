@@ -304,7 +304,7 @@ impl AddressBook {
         known.next_dial = None;
         known.is_wanted = false;
         // If we lack peers, detach from this peer any bootstrap address that names no peer id, and dial it separately.
-        // Such an address, for example a DNS name, may also lead to other nodes that have room for us.
+        // An address without an id, for example a DNS name, may also lead to other nodes that have room for us.
         let released = known.given.extract_if(.., |given| lacks_peers && given.is_anonymous).collect();
         self.schedule_names(released, 0, Some(backoff.soon));
     }

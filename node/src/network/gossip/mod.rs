@@ -212,9 +212,9 @@ impl Gossip {
     fn is_delivered(&self, main: &Gossipsub, manager: &PeerManager, from: &PeerId, message: &Message) -> bool {
         let validators = manager.validators.load();
         let connected = validators.iter().filter(|peer| manager.peers.contains_key(peer));
-        // When in doubt, return false, so that we forward the proposal. If we get votes through relays, we may not be
-        // connected to the proposer, and cannot tell whether its software version sends proposals straight to all
-        // peers. Peers to which we relay votes may not be connected to the proposer either.
+        // A result of false makes us forward the proposal, which is the safe choice. If we get votes through relays, we
+        // may not be connected to the proposer, and cannot tell whether its software version sends proposals straight
+        // to all peers. Peers to which we relay votes may not be connected to the proposer either.
         !manager.needs_relays()
             && manager.subscribers.count() == 0
             && validators.contains(from)

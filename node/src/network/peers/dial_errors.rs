@@ -23,7 +23,7 @@ pub(in crate::network) fn reasons(error: &DialError, listening: &[Multiaddr]) ->
         DialError::NoAddresses => {
             listening.iter().map(|address| (address.clone(), "this node itself listens there".to_owned())).collect()
         }
-        // These dials ended on our side, so no address is to blame.
+        // A dial that was skipped, aborted or denied has ended on our side, so no address is to blame.
         DialError::DialPeerConditionFalse(_) | DialError::Aborted | DialError::Denied { .. } => Vec::new(),
     }
 }

@@ -288,7 +288,7 @@ impl LogFile {
         self.end = pages(at + bytes.len() as u64);
         if self.name == StoreFile::History {
             if bytes.len() < PAGE_BYTES as usize {
-                // These bytes stay in memory, so free the padding that fills most of a small entry's page.
+                // A vote history's entries stay in memory, so free the padding that fills most of a small entry's page.
                 bytes.shrink_to_fit();
             }
             self.written.push((at, bytes));

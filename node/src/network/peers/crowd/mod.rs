@@ -63,8 +63,8 @@ fn a_newcomer_gets_the_stored_announcements_and_only_a_first_peer_causes_gossip_
 fn newcomers_displace_no_validator_no_outbound_peer_and_not_the_older_half_n_19() {
     let mut world = World::new(2, 3, SMALL);
     let seed = arrive(&mut world, 1, SMALL, &[0])[0];
-    // These peers share a subnet and cannot be dialled, so they are the first choice for eviction. The first four must
-    // survive anyway, because the oldest well-behaved peers, up to half the slots, are protected from eviction.
+    // The early peers share a subnet and cannot be dialled, so they are the first choice for eviction. The first four
+    // must survive anyway, because the oldest well-behaved peers, up to half the slots, are protected from eviction.
     let early = arrive(&mut world, 8, Kind { subnet: Some(1), ..AT_HOME }, &[seed]);
     let safe: BTreeSet<usize> = (0..3).chain(early[..4].iter().copied()).collect();
     for _ in 0..30 {
