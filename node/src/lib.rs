@@ -44,7 +44,7 @@
 //!
 //! # Internals
 //!
-//! All other modules are internals. Their public items keep working, but new programs should not need them.
+//! All other modules are internals. They may change with each release; `docs/EMBEDDING.md` lists what stays.
 //!
 //! Messages flow one way: [`network`] → [`verify`] (decoding and signature checks) → [`driver`] (steps
 //! the engine) → [`store`] (the write-ahead log) → effects to [`network`] and events to [`view`], which

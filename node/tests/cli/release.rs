@@ -25,12 +25,11 @@ fn refusal(released: &[u64], present: &[u64]) -> String {
             shell("git add . && git -c user.name=t -c user.email=t@example.org commit -qm t; git rev-parse HEAD");
         made.out.trim().to_owned()
     };
-    shell("git init -q && mkdir -p .ci node protocol/tests/vectors && touch key Cargo.toml CHANGELOG.md");
+    shell("git init -q && mkdir -p node protocol/tests/vectors && touch key Cargo.toml CHANGELOG.md");
     fs::write(home.path().join("node/release"), include_str!("../../release")).unwrap();
-    let compatibility = include_str!("../../../.ci/compatibility");
-    let (before, after) = compatibility.split_once("\nrelease=").unwrap();
-    let named = format!("{before}\nrelease={}\n{}", commit(released), after.split_once('\n').unwrap().1);
-    fs::write(home.path().join(".ci/compatibility"), named).unwrap();
+    let row = format!("| 0.0.2 | `{}` | 2027-01-05 |\n| 0.0.1 |", commit(released));
+    let (head, _) = include_str!("../../../CHANGELOG.md").split_once("|---|\n").unwrap();
+    fs::write(home.path().join("CHANGELOG.md"), format!("{head}|---|\n{row} `0000000` | 2027-01-04 |\n")).unwrap();
     commit(present);
     let ran = shell("bash node/release key output");
     assert_eq!(ran.code, 2, "{}", ran.err);

@@ -50,7 +50,7 @@ impl RelaunchCommand {
     }
 }
 
-/// Wraps an error for the user. It is no `From`, which would be part of the public API.
+/// Wraps an error for the user.
 fn refused(error: RelaunchError) -> Failure {
     Problems(vec![Problem::Relaunch(error)]).into()
 }

@@ -1,8 +1,6 @@
-//! A program written against the libraries of version 0.4.0 (7e3c5f9), with the API that their introductions
-//! recommend. Never edit it: if it stops compiling, the programs of users do, too.
+//! A program that uses the names which `docs/EMBEDDING.md` promises, with their types spelled out.
 //!
-//! It spells out types, since `cargo-semver-checks` does not notice when one changes.
-#![allow(deprecated, reason = "a later version may deprecate what it uses")]
+//! If it stops compiling, so do the programs of users, and the changelog needs an upgrade step.
 #![allow(clippy::type_complexity, reason = "the types are its subject")]
 
 use futures::StreamExt;
@@ -10,32 +8,27 @@ use libp2p::core::{muxing::StreamMuxerBox, transport::Boxed};
 use libp2p::identity::Keypair;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm};
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_client::wallet::{Coin, Draft, PaymentRequest, Phrase};
+use timecoin_client::wallet::{Draft, PaymentRequest, Phrase};
 use timecoin_client::watch::{Incoming, Watcher};
 use timecoin_client::{Address, Balance, Chain, Client, Error, Invoice, InvoiceState, InvoiceStatus};
-use timecoin_client::{Observer, Order, Paid, Signer, Trust, Unfinished, Wallet};
-use timecoin_node::config::{Effective, GenesisFile, Sources, WatchedValidator, load};
+use timecoin_client::{Observer, Order, Paid, Signer, Trust, Wallet};
+use timecoin_node::config::{Effective, Sources, load};
 use timecoin_node::network::{Behaviour, NetworkError, Notice, swarm_config};
-use timecoin_node::node::{Node, NodeBuilder, NodeError, NodeEvent, NodeHandle, NodeOptions};
-use timecoin_node::rpc::PublicOptions;
+use timecoin_node::node::{Node, NodeBuilder, NodeError, NodeEvent, NodeHandle};
 use timecoin_node::view::{Outcome, SubmitError, View, ViewEvent};
-use timecoin_protocol::address::{NetworkKind, Owner};
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::BOND_UNITS_MIN;
-use timecoin_protocol::engine::{Admitted, Config, Effect, Engine, Input, Journal, MemoryLedger, Past, PeerTag};
-use timecoin_protocol::engine::{Record, ReplyTag, Source, Status, Time, Tuning, Turn};
-use timecoin_protocol::finality::Certificate;
-use timecoin_protocol::genesis::{Genesis, Params};
+use timecoin_protocol::engine::{Admitted, Status};
+use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::keys::{PublicKey, SecretKey, Verified};
-use timecoin_protocol::ledger::genesis_state;
+use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork};
-use timecoin_protocol::transaction::{self, Lock, Output, Transaction, TransactionBody};
+use timecoin_protocol::transaction::Transaction;
 
 type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -135,105 +128,29 @@ async fn embed_and_pay(home: &Path) -> Fallible {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_of_0_4_0_embeds_a_node_pays_and_gets_paid() -> Fallible {
+async fn a_program_embeds_a_node_pays_and_gets_paid() -> Fallible {
     // The files of `timed init --output`.
     let network = timecoin_harness::NetworkDirectory::with_epochs(1, 10_000);
     tokio::time::timeout(PATIENCE, Box::pin(embed_and_pay(&network.path("")))).await?
 }
 
-struct Log(Vec<Record>);
-
-impl Journal for Log {
-    type Error = Infallible;
-
-    fn append(&mut self, records: &[Record]) -> Result<(), Infallible> {
-        self.0.extend_from_slice(records);
-        Ok(())
-    }
-}
-
-#[test]
-fn a_program_of_0_4_0_steps_two_engines_to_a_certificate() -> Fallible {
-    let [payer, validators @ ..] = [1, 2, 3].map(|seed| SecretKey::from_seed(&[seed; 32]));
-    let owner = Owner::from(&payer.public());
-    let mut outputs = vec![Output { amount: Amount(1_000_000), lock: Lock::Address(owner) }];
-    for key in &validators {
-        outputs.push(Output { amount: Amount(BOND_UNITS_MIN), lock: Lock::Bond { validator: key.public(), owner } });
-    }
-    let params = Params { block_interval_ms: 1_000, block_reward_units: 0, unbonding_blocks: 180, epoch_blocks: 60 };
-    let time_ms = 1_700_000_000_000_u64;
-    let genesis = Arc::new(Genesis { name: "released".into(), network: NetworkKind::Devnet, time_ms, params, outputs });
-    let now: Time = Time(0).plus_ms(time_ms);
-    let mut nodes: Vec<(Engine<MemoryLedger>, Log)> = Vec::new();
-    for key in validators {
-        let (tuning, past) = (Tuning::default(), Past::default());
-        let config = Config { genesis: genesis.clone(), key: Some(key), tuning, past, seed: [0_u8; 32] };
-        let mut engine = Engine::new(config, genesis_state(&genesis)?, None, MemoryLedger::new(genesis.utxos()));
-        let mut log = Log(Vec::new());
-        engine.start(now)?.commit(&mut log)?;
-        nodes.push((engine, log));
-    }
-
-    let (outpoint, coin) = genesis.utxos().next().ok_or("no coin")?;
-    let inputs = vec![transaction::Input { outpoint, amount: coin.output.amount }];
-    let outputs = vec![Output { amount: Amount(990_000), lock: Lock::Address(owner) }];
-    let body = TransactionBody { inputs, outputs, memo: Vec::new(), signers: Vec::new() };
-    let payment: Transaction = Transaction::sign(body, &[&payer], &genesis.hash());
-    let offer = || Input::Transactions(Source::Local(ReplyTag(0)), vec![Verified::assume_verified(payment.clone())]);
-    let mut network = VecDeque::from([(0_usize, offer()), (1, offer())]);
-    while let Some((node, input)) = network.pop_front() {
-        let (engine, log) = nodes.get_mut(node).ok_or("no node")?;
-        let mut turn = Turn::default();
-        engine.step(now, input, &mut turn)?;
-        engine.finish(now, &mut turn)?;
-        for effect in turn.commit(log)? {
-            let Effect::PublishVote(vote) = effect else { continue };
-            network.push_back((1 - node, Input::Votes(PeerTag(node as u64), vec![Verified::assume_verified(vote)])));
-        }
-    }
-    for (engine, _) in &nodes {
-        let certificate: Certificate = engine.certificate(&payment.txid()).ok_or("the payment is not final")?;
-        certificate.verify(engine.validators(), &genesis.hash())?;
-    }
-    Ok(())
-}
-
 #[expect(dead_code, reason = "these items only have to keep their types")]
-async fn node_signatures(node: &NodeHandle, view: &View, payment: Transaction, peer: PeerId) -> Fallible {
-    let _: fn(NodeOptions) -> NodeBuilder = Node::builder;
-    let _: fn(&Effective, GenesisFile) -> Result<NodeBuilder, NodeError> = NodeBuilder::from_config_on;
-    let _: fn(NodeBuilder, Vec<WatchedValidator>) -> NodeBuilder = NodeBuilder::watch;
-    let _: fn(NodeBuilder, PublicOptions) -> NodeBuilder = NodeBuilder::public_rpc;
-    let _: fn(NodeBuilder, &Node) -> NodeBuilder = NodeBuilder::listen_as;
-    let _: fn(&NodeHandle, PeerId) = NodeHandle::drop_peer;
+async fn node_signatures(node: &Node, view: &View, payment: Transaction) -> Fallible {
     let _: fn(&View) -> tokio::sync::broadcast::Receiver<ViewEvent> = View::subscribe;
     let _: fn(&View, &Txid) -> Option<Outcome> = View::outcome;
-    sent::<()>(node.add_peer(peer, Vec::<Multiaddr>::new())).await;
-    sent::<()>(node.ban_peer(peer)).await;
-    sent::<()>(node.unban_peer(peer)).await;
-    sent::<Option<Certificate>>(view.certificate(payment.txid())).await;
+    let _: (&Arc<Genesis>, Arc<ChainState>) = (&view.genesis, view.state.load_full());
+    let _: String = sent(node.failed()).await.text;
+    sent::<()>(node.snapshot_fetched()).await;
     sent::<Result<Admitted, SubmitError>>(view.submit(payment, false)).await?;
     Ok(())
 }
 
 #[expect(dead_code, reason = "these items only have to keep their types")]
-async fn wallet_signatures(
-    wallet: &Wallet,
-    order: &Order,
-    txid: Txid,
-    observer: &mut (impl Observer + Send),
-) -> Fallible {
+async fn wallet_signatures(wallet: &Wallet, order: &Order, observer: &mut (impl Observer + Send)) -> Fallible {
     let _: fn(Wallet, Arc<dyn Signer>) -> Wallet = Wallet::with_signer;
-    let _: fn(PublicKey, Owner, Amount) -> Order = Order::bond_for;
-    let _: fn(PaymentRequest, u64, Option<Duration>) -> Invoice = Invoice::issued_at;
-    let _: fn(&Address, NetworkKind) -> Result<Owner, Error> = Address::on;
+    let _: fn(&Error) -> Option<String> = Error::hint;
     sent::<Result<Paid, Error>>(wallet.pay_observed(order, observer)).await?;
     sent::<Result<Draft, Error>>(wallet.draft(order, observer)).await?;
-    sent::<Result<Vec<Unfinished>, Error>>(wallet.unfinished()).await?;
-    sent::<Result<Option<Txid>, Error>>(wallet.cancel(txid, None::<u64>, PATIENCE)).await?;
-    sent::<Result<Option<Txid>, Error>>(wallet.last_payment(order)).await?;
     sent::<Result<Address, Error>>(wallet.new_address()).await?;
-    sent::<Result<Vec<Address>, Error>>(wallet.addresses()).await?;
-    sent::<Result<Vec<Coin>, Error>>(wallet.coins()).await?;
     Ok(())
 }
