@@ -152,5 +152,6 @@ async fn wallet_signatures(wallet: &Wallet, order: &Order, observer: &mut (impl 
     sent::<Result<Paid, Error>>(wallet.pay_observed(order, observer)).await?;
     sent::<Result<Draft, Error>>(wallet.draft(order, observer)).await?;
     sent::<Result<Address, Error>>(wallet.new_address()).await?;
+    sent::<Result<(), Error>>(wallet.skip_addresses(1_usize)).await?;
     Ok(())
 }

@@ -20,9 +20,9 @@ export type ErrorCode =
   | "not-final"
   /** Another payment has spent the coins of `txid`. Nothing was paid. */
   | "rejected"
-  /** The wallet has paid this before, by `txid`. */
+  /** This was paid before, by `txid`. */
   | "already-paid"
-  /** The wallet has paid a part of this before, as by `txid`. */
+  /** A part of this was paid before, as by `txid`. */
   | "partly-paid"
   /** A copy of the wallet with other records has made an equal payment, `txid`. */
   | "paid-by-copy"
@@ -138,7 +138,7 @@ export interface HistoryEntry {
   height: number | null;
   /** The date of its block. Without a `height`, it is the time of arrival and will change, so do not book by it. */
   date: Date | null;
-  /** Income, or an expense if negative, without the fee. `null` if the node lacks the spent coins. */
+  /** Income, or an expense if negative, without the fee. `null` if it is not final, and the node lacks its coins. */
   amount: bigint | null;
   /** The fee, if these addresses paid it. */
   fee: bigint;
@@ -154,8 +154,10 @@ export interface HistoryEntry {
 }
 
 export interface HistoryOptions extends Abortable {
-  /** The number of entries. The default is all that the node has. */
+  /** The number of entries. The default is all. */
   limit?: number;
+  /** The date of the oldest entry. Without an archive node, `missing-blocks` names the earliest that works. */
+  since?: Date;
 }
 
 /** A final payment to a followed address. Each field comes from the checked receipt. */
@@ -177,7 +179,7 @@ export interface Incoming {
 export interface FollowOptions extends Abortable {
   /** The name under which the position is stored. Loops with the same name and address take turns. */
   name?: string;
-  /** The first block, if no position is stored. The default is the one after {@link connect}. */
+  /** The first block, if no position is stored. The default is the oldest that a node has. */
   from?: number;
 }
 
@@ -279,7 +281,7 @@ export interface Paid {
   fee: bigint;
   /** Whether an earlier call made the payment. */
   earlier: boolean;
-  /** Doubts that did not stop the payment, such as another payer's payment of the same request. */
+  /** Doubts that did not stop the payment, such as another payer's payment of a request without a lifetime. */
   warnings: string[];
 }
 
@@ -313,7 +315,7 @@ export interface Client {
   openWallet(phrase: string): Promise<Wallet>;
   /** Returns the money of an address, according to the node. */
   balance(address: string, options?: Abortable): Promise<Balance>;
-  /** Returns the payments of an address, newest first. */
+  /** Returns the payments of an address, newest first. It fails if no node has all that are asked for. */
   history(address: string, options?: HistoryOptions): Promise<HistoryEntry[]>;
   /**
    * Yields each final payment to an address, at least once. A payment counts as handled when the loop asks for the
@@ -336,8 +338,11 @@ export interface Wallet {
   phrase(): string;
   /** Returns the addresses in use, oldest first. */
   addresses(options?: Abortable): Promise<string[]>;
-  /** Returns an address that was not handed out before. `onNotice` gets a warning if a restored wallet cannot know that. */
-  newAddress(options?: Abortable): Promise<string>;
+  /**
+   * Returns an address that was not handed out before. A wallet that was opened without its records needs a node with
+   * all blocks once, or else `after`, the most addresses that it may have handed out.
+   */
+  newAddress(options?: Abortable & { after?: number }): Promise<string>;
   /**
    * Returns the money, according to the node. It covers at least `search` addresses, and 100 beyond the last used one.
    * For a wallet from a phrase, the default is all 10,000 until a node with all blocks has found it in use, or it was
@@ -362,7 +367,10 @@ export interface Wallet {
   voucherAmount(link: string, options?: Abortable): Promise<bigint>;
   /** Takes a voucher's money. Fails with `already-paid` if this wallet has it, and with `insufficient-funds` if it is gone. */
   redeem(link: string, options?: Abortable): Promise<Paid>;
-  /** Pays a received payment back to its payer, once. Each further part needs `rest` or an id of its own. */
+  /**
+   * Pays a received payment back to its payer, once. Each further part needs `rest` or an id of its own. A transaction
+   * that pays the wallet several times needs `amount`.
+   */
   refund(txid: string, options?: PartOptions): Promise<Paid>;
   /** Returns the payments whose outcome is unknown, or has not reached a caller. */
   unfinished(options?: Abortable): Promise<Unfinished[]>;
@@ -401,7 +409,7 @@ export function checkWebhook(request: {
   /** The body, exactly as it arrived. */
   body: string | Uint8Array;
   headers: Headers | Record<string, string | string[] | undefined>;
-  /** The content of the watcher's `--secret-file`. */
+  /** The content of the watcher's `webhook.secret`, or of its `--secret-file`. */
   secret: string;
 }): Promise<Incoming>;
 

@@ -33,6 +33,10 @@ pub struct Balance {
     pub rewards: u64,
     /// Height of the first block that can pay the rewards.
     pub rewards_from: Option<u64>,
+    /// Money of a group that the network's rules do not let it spend yet.
+    pub frozen: u64,
+    /// Whether the node knows the latest payments.
+    pub current: bool,
 }
 
 impl Balance {
@@ -56,6 +60,7 @@ impl Balance {
             unbonding_until: self.unbonding_until.max(other.unbonding_until),
             rewards: self.rewards.saturating_add(other.rewards.units()),
             rewards_from: self.rewards_from.max(other.rewards_from),
+            ..self
         }
     }
 }
@@ -88,10 +93,10 @@ impl Chain {
 
     /// Returns the money in a survey, unless a node that lags has found none.
     pub(crate) fn stated_balance(&self, survey: &Survey) -> Result<Balance, Error> {
-        if survey.balance.is_empty() {
-            self.ensure_recent(&survey.view)?;
+        match self.ensure_recent(&survey.view) {
+            Err(behind) if survey.balance.is_empty() => Err(behind),
+            recent => Ok(Balance { current: recent.is_ok(), ..survey.balance }),
         }
-        Ok(survey.balance)
     }
 
     /// Asks a node that is up to date, or else the one that lags least.

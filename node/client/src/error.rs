@@ -121,6 +121,17 @@ pub enum Error {
         /// The last range that it lacks, if it has older blocks too.
         gap: Option<Gap>,
     },
+    /// No node has the whole history that was asked for.
+    #[error("the history would be incomplete: {why}")]
+    Incomplete {
+        /// The missing part.
+        why: String,
+        /// The time from which the node has all payments, in milliseconds since 1970 UTC.
+        since_ms: Option<u64>,
+    },
+    /// The wallet may be a restored one, and no node has the blocks that show which addresses it has handed out.
+    #[error("this wallet may have been restored, and no node shows all addresses that it has used")]
+    UnknownAddresses,
     /// The answer depends on the latest payments, and no node is up to date.
     #[error("the answer is unknown: the node at {url} is behind the network or cut off from it, at block {height} of {}", date(*time_ms))]
     Behind {
@@ -278,6 +289,14 @@ impl Error {
             )),
             Self::NotFinal { .. } => Some("repeat this command with this wallet; only one try can succeed".to_owned()),
             Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
+            Self::Incomplete { since_ms, .. } => {
+                let later = since_ms.map(|since_ms| format!(", or begin later, with `--since {}`", date(since_ms)));
+                Some(format!("add an archive node of a current version to --rpc{}", later.unwrap_or_default()))
+            }
+            Self::UnknownAddresses => Some(
+                "add an archive node to --rpc, or say once how many addresses it has handed out at most, with `--after N`"
+                    .to_owned(),
+            ),
             Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),
             Self::Unfinished { .. } => {
                 Some("`time-cli unfinished` lists it. Finish it, or stop it with `time-cli cancel TXID`".to_owned())

@@ -53,7 +53,7 @@ pub struct Order {
 pub(crate) enum Kind {
     /// May be paid any number of times.
     Plain,
-    /// As `Plain`, but the wallet remembers that it has paid the list.
+    /// Paid once for these outputs and this memo, and once more for each id.
     List,
     /// The only output takes all that the fee leaves.
     Everything,
@@ -72,7 +72,8 @@ impl Order {
         Self { kind: Kind::Plain, ..Self::many([(to, amount)]) }
     }
 
-    /// Pays up to 255 addresses in one transaction.
+    /// Pays up to 255 addresses in one transaction. An equal list is paid again only with a new [`id`](Self::id), or
+    /// with [`again`](Self::again).
     pub fn many(payees: impl IntoIterator<Item = (Owner, Amount)>) -> Self {
         let outputs = payees.into_iter().map(|(to, amount)| Output { amount, lock: Lock::Address(to) }).collect();
         Self {

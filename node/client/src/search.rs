@@ -8,9 +8,9 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | How many addresses do balances and watchers cover? | All, until one search has reached the wallet's birth. |
+//! | How many addresses do balances and watchers cover? | All, until a search has reached the wallet's birth since the last [doubt](Counter::doubt). |
 //! | Must an id's payment, or a search of all addresses, ask about each anew? | If the node has older blocks than the last search saw. |
-//! | May a new address have been used before? | Unless the last search has reached the wallet's birth. |
+//! | May the wallet hand out a new address? | If the last search has reached its birth, or the user has stated the count since the last doubt. |
 
 use crate::address::OwnerSet;
 use crate::balance::{ADDRESSES_MAX, GAP, Survey};
@@ -27,6 +27,8 @@ use timecoin_protocol::address::{NetworkKind, Owner};
 const SEARCHED: &str = "searched ";
 /// Start of a line with a number of addresses and the first block of their search. Versions up to 0.6.0 skip it.
 const SEEN: &str = "seen ";
+/// Start of a line with the user's own count of the addresses that were handed out. Versions up to 0.7.0 skip it.
+const STATED: &str = "stated ";
 /// The first block of a search that has missed nothing. Block 1 is later for a wallet that a relaunch has carried over.
 pub(crate) const BIRTH: u64 = 0;
 /// The first block of a search that has not taken place.
@@ -48,14 +50,14 @@ impl Chain {
         listed: usize,
         extent: usize,
         mut recheck: Recheck,
-        mut derive: impl FnMut(usize) -> Vec<Owner>,
+        mut derive: impl FnMut(usize) -> Result<Vec<Owner>, Error>,
     ) -> Result<(Vec<Owner>, Survey), Error> {
         let noted = counter.read(self.host()).await?;
         let searched = counter.searched(self.host()).await?;
         let mut used = listed.max(noted.unwrap_or_default());
         let mut wanted = if is_removed(Safeguard::FullSearch) { used + GAP } else { extent.max(used + GAP) };
         loop {
-            let mut owners = derive(wanted.min(ADDRESSES_MAX));
+            let mut owners = derive(wanted.min(ADDRESSES_MAX))?;
             let covered = extent.min(owners.len());
             let known_from = counter.searched_from(self.host(), covered).await?;
             // A search within the gap limit adds nothing to the record.
@@ -157,7 +159,30 @@ impl Counter {
 
     /// Returns the number of first addresses among which none was used beyond the count.
     pub(crate) async fn searched(&self, host: &dyn Host) -> Result<usize, Error> {
-        Ok(self.lines(host, SEARCHED).await?.into_iter().max().unwrap_or_default())
+        Ok(self.undoubted(host, SEARCHED).await?.unwrap_or_default())
+    }
+
+    /// Returns the highest number in the lines that begin with `label`, and follow the last [doubt](Self::doubt).
+    async fn undoubted(&self, host: &dyn Host, label: &str) -> Result<Option<usize>, Error> {
+        let text = self.text(host).await?;
+        let doubt = format!("{ADDRESSES_MAX} {NEVER}");
+        let lines = text.lines().rev().take_while(|line| content(line, SEEN) != Some(&doubt));
+        Ok(lines
+            .filter_map(|line| content(line, label)?.parse().ok())
+            .map(|count: usize| count.min(ADDRESSES_MAX))
+            .max())
+    }
+
+    /// Fails unless the count includes every used address of a wallet with this `capacity`.
+    pub(crate) async fn ensure_counted(&self, host: &dyn Host, capacity: usize) -> Result<(), Error> {
+        let is_known =
+            self.searched_from(host, capacity).await? == BIRTH || self.undoubted(host, STATED).await?.is_some();
+        if is_known { Ok(()) } else { Err(Error::UnknownAddresses) }
+    }
+
+    /// Records the user's word that at most `count` addresses were handed out. Searches do not rely on it.
+    pub(crate) async fn state(&self, host: &dyn Host, count: usize) -> Result<(), Error> {
+        self.append(host, format!("\n{count};\n{STATED}{count};")).await
     }
 
     /// Returns the first block of the latest search that covered the first `addresses`.
@@ -177,7 +202,7 @@ impl Counter {
     }
 
     /// Records that earlier searches are in doubt, since the user asks for a new one. The state directory may be from a
-    /// backup, and then lacks the addresses that were used since. The gap limit stays if it applies already.
+    /// backup, and then lacks the addresses that were used since.
     pub(crate) async fn doubt(&self, host: &dyn Host) {
         // A read-only directory pays no ids, and must not keep the search from running.
         let _ = self.note_search(host, ADDRESSES_MAX, NEVER).await;
@@ -189,7 +214,8 @@ impl Counter {
         if self.searched(host).await? == ADDRESSES_MAX {
             return Ok(());
         }
-        let first = self.searched_from(host, ADDRESSES_MAX).await?;
+        // `NEVER` would be read as a doubt.
+        let first = self.searched_from(host, ADDRESSES_MAX).await?.min(NEVER - 1);
         self.append(host, format!("\n{SEARCHED}{ADDRESSES_MAX};\n{SEEN}{ADDRESSES_MAX} {first};")).await
     }
 
@@ -238,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_latest_search_tells_the_blocks_and_a_doubt_keeps_the_gap_limit() {
+    async fn the_latest_search_tells_the_blocks_and_a_doubt_lifts_the_gap_limit() {
         let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
         let counter = Counter::new(Some(state.path()), Owner([1; 20]));
         let known = async || {
@@ -252,6 +278,20 @@ mod tests {
         counter.note_search(host, ADDRESSES_MAX, BIRTH).await.unwrap();
         assert_eq!(known().await, (BIRTH, 1 + GAP));
         counter.doubt(host).await;
-        assert_eq!((known().await, counter.read(host).await.unwrap()), ((NEVER, 1 + GAP), None));
+        assert_eq!((known().await, counter.read(host).await.unwrap()), ((NEVER, ADDRESSES_MAX), None));
+        counter.note_search(host, ADDRESSES_MAX, 70).await.unwrap();
+        assert_eq!(known().await, (70, ADDRESSES_MAX));
+    }
+
+    #[tokio::test]
+    async fn a_stated_count_holds_until_the_next_doubt_and_narrows_no_search() {
+        let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
+        let counter = Counter::new(Some(state.path()), Owner([1; 20]));
+        std::fs::copy("tests/data/stated.used", counter.0.as_ref().unwrap()).unwrap();
+        counter.ensure_counted(host, ADDRESSES_MAX).await.unwrap();
+        let extent = counter.extent(host, 1, ADDRESSES_MAX).await.unwrap();
+        assert_eq!((counter.read(host).await.unwrap(), extent), (Some(8), ADDRESSES_MAX));
+        counter.doubt(host).await;
+        assert!(matches!(counter.ensure_counted(host, ADDRESSES_MAX).await, Err(Error::UnknownAddresses)));
     }
 }

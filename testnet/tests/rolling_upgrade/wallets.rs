@@ -50,7 +50,8 @@ async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     run(&["balance"]);
     let first = pay();
     assert!(run(&["balance", PAYEE]).contains("1.25"));
-    assert!(run(&["--json", "history"]).contains(&first));
+    // The payer has enough to hold stake, whose slashings nodes up to 0.5.0 do not list.
+    assert!(run(&["--json", "history", PAYEE]).contains(&first));
     run(&["receipt", &first, "--output", "receipt.txt"]);
     let genesis = cluster.endpoints().genesis_hash.to_string();
     assert!(run(&["verify", "receipt.txt", "--genesis", &genesis]).contains(PAYEE));

@@ -18,7 +18,7 @@ const TYPES = { js: "text/javascript", svg: "image/svg+xml", wasm: "application/
 const [to, rpc = "http://127.0.0.1:24104", port = "8017"] = process.argv.slice(2);
 const client = await connect({ rpc, genesis: process.env.GENESIS, storage: "records", onNotice: console.error });
 // This fails now, and not at the first order, if the address is wrong.
-await client.history(to, { limit: 1 });
+await client.balance(to);
 // The shop serves the package's checkout. Its code opens the network's wallet page, or else that of the node.
 const nodePage = `${rpc.replace(/\/+$/, "")}/wallet/`;
 const settings = await fetch(`${nodePage}network.json`).then((response) => response.json()).catch(() => {

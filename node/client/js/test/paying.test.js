@@ -1,9 +1,11 @@
 // Payments, requests and refunds against `timed dev`.
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { checkReceipt, createRequest, DEV_PHRASE, TIME } from "timecoin";
+import { checkReceipt, createRequest, deriveAddresses, DEV_PHRASE, TIME } from "timecoin";
 import { dev, directory, fails, hoarder, PAYEE, proxy, until } from "./support.js";
 
 // Each block costs four validators processor time, and payments need none to be final.
@@ -88,16 +90,19 @@ test("a request is paid once, also by a restored wallet, and its parts add up", 
   }
   assert.deepEqual(await client.requestStatus(second), { state: "paid", received: 2n * TIME, txids: [txid] });
   const stranger = (await net.funded()).wallet;
-  assert.match((await stranger.payRequest(second)).warnings.join(), /2 of 2 TIME were paid before/);
+  assert.equal((await fails(stranger.payRequest(second), "already-paid")).txid, txid);
+  const printed = await link(to, { reference: "b", lifetimeSeconds: undefined });
+  assert.match((await stranger.payRequest(printed)).warnings.join(), /2 of 2 TIME were paid before/);
   assert.equal((await client.waitForRequest(`timecoin:${to}?reference=c&time=1&exp=1`)).state, "expired");
 });
 
 // Regression test: it paid twice without a word.
-test("a payment with the contents of a paid request has a warning", async () => {
+test("a payment with the contents of a paid request needs `again`", async () => {
   const [{ wallet }, to] = [await net.funded(), await net.address()];
   const { txid } = await wallet.payRequest(await link(to));
   const order = { to, amount: 2n * TIME, memo: "a" };
-  assert.match((await wallet.pay({ ...order, id: "same", paidBy: null })).warnings.join(), new RegExp(txid));
+  assert.equal((await fails(wallet.pay({ ...order, id: "same", paidBy: null }), "already-paid")).txid, txid);
+  await wallet.pay({ ...order, id: "same", again: true });
   assert.deepEqual((await wallet.pay({ ...order, id: "other", memo: "b" })).warnings, []);
   assert.equal(await net.money(to), 6n * TIME);
 });
@@ -123,6 +128,37 @@ test("a request or an id is paid once, whenever a copy pays it", async () => {
       assert.deepEqual([error.txid, await net.money(to)], [(await byCopy).txid, 2n * TIME]);
     }
   }
+});
+
+// Regression test: it sent all of them back.
+test("a refund of several deposits in one transaction needs its amount", async () => {
+  const { wallet } = await net.funded();
+  const list = join(directory(), "list.csv");
+  writeFileSync(list, `${wallet.address},2\n${await wallet.newAddress()},90`);
+  const { txid } = await net.cli("send-many", list, "--yes");
+  await fails(wallet.refund(txid), "invalid-input", "give `amount`");
+  assert.equal((await wallet.refund(txid, { amount: 2n * TIME })).amount, 2n * TIME);
+});
+
+// Regression test: it was short in silence.
+test("a history is whole, or names the date from which it is", async () => {
+  const { wallet } = await net.funded();
+  await until("a block", async () => (await wallet.history())[0].height);
+  const [{ height, date }] = await wallet.history();
+  const rpc = await proxy(net.rpc, async (call, honest) => {
+    const answer = await honest();
+    if (call.method !== "getaddresshistory") return answer;
+    const transactions = answer.result.transactions.filter((entry) => entry.height > height);
+    return { ...answer, result: { ...answer.result, transactions, known_from: height + 1, known_from_ms: +date } };
+  });
+  const client = await net.connect({ rpc });
+  const { message } = await fails(client.history(wallet.address), "missing-blocks", "`since`");
+  const since = new Date(message.match(/before (\S+Z)/)[1]);
+  await until("a later block", async () => (await net.call("getblockchaininfo")).time_ms > since);
+  const { txid } = await net.cli("send", wallet.address, "1");
+  await until("its block", async () => (await wallet.history())[0].height);
+  assert.deepEqual((await client.history(wallet.address, { since })).map((entry) => entry.txid), [txid]);
+  await fails(client.history(wallet.address, { since: "yesterday" }), "invalid-input", "a Date");
 });
 
 test("refunds stay within their payment", async () => {
@@ -213,7 +249,8 @@ test("a loop gets each payment to a wallet, and again the one that it did not fi
   controller.abort();
   await assert.rejects(next, { name: "AbortError" });
   await fails(client.payments(wallet.address, { name: "audit", from: 1e6 }).next(), "invalid-input", "skip payments");
-  const fromStart = client.payments(wallet.address, { name: "audit", from: 1 });
+  // Regression test: a loop without a stored position began at the next block.
+  const fromStart = client.payments(wallet.address, { name: "audit" });
   assert.equal((await fromStart.next()).value.txid, first.txid);
   await fromStart.return();
 });
@@ -261,7 +298,7 @@ test("calls at once share the first search of a restored wallet", async () => {
 });
 
 // Regression test: the first balance of a new wallet asked about 10,000 addresses.
-test("a new wallet searches nothing, and a restored one warns of an address that may be used", async () => {
+test("a new wallet searches nothing, and a restored one hands out no address that may be used", async () => {
   let asked = 0;
   const notices = [];
   const rpc = await proxy(net.rpc, async (call, honest) => {
@@ -277,6 +314,10 @@ test("a new wallet searches nothing, and a restored one warns of an address that
   assert.ok(asked < 500, `${asked}`);
   assert.deepEqual(notices, []);
 
-  await (await (await connect()).openWallet((await net.funded()).wallet.phrase())).newAddress();
-  assert.match(notices.join(), /may have been used before/);
+  const phrase = (await net.funded()).wallet.phrase();
+  const restored = await (await connect()).openWallet(phrase);
+  await restored.balance({ search: 1 });
+  await fails(restored.newAddress(), "missing-blocks", "`after`");
+  const addresses = await deriveAddresses(phrase, { network: "devnet", count: 7 });
+  assert.deepEqual([await restored.newAddress({ after: 5 }), await restored.newAddress()], addresses.slice(5));
 });

@@ -8,8 +8,13 @@ use serde_json::Value;
 use timecoin_protocol::hash::Txid;
 
 /// Advice in shared messages, and its counterpart in the package.
-const TERMS: [(&str, &str); 3] =
-    [("`time-cli pay`", "payRequest()"), ("`time-cli history`", "history()"), ("write one after it", "give `amount`")];
+const TERMS: [(&str, &str); 5] = [
+    ("`time-cli pay`", "payRequest()"),
+    ("`time-cli history`", "history()"),
+    ("write one after it", "give `amount`"),
+    ("write the amount after the txid", "give `amount`"),
+    ("`--from ", "`from: "),
+];
 
 pub(super) struct Failure {
     code: &'static str,
@@ -73,6 +78,10 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
         Error::NotFinal { .. } => ("not-final", ". Repeat the call; only one try can succeed"),
         Error::Rejected { .. } => ("rejected", "; nothing was paid, and the call can be repeated"),
         Error::MissingBlocks { .. } => ("missing-blocks", "; add an archive node to `rpc`"),
+        Error::Incomplete { .. } => ("missing-blocks", "; add an archive node to `rpc`, or begin later, with `since`"),
+        Error::UnknownAddresses => {
+            ("missing-blocks", "; add an archive node to `rpc`, or give their number in `after`")
+        }
         Error::Behind { .. } => ("behind", "; try again later, or check this machine's clock"),
         Error::IdInUse(_) => ("id-in-use", ""),
         Error::Unfinished { .. } => ("unfinished", ". Repeat its call, or cancel() it"),

@@ -5,7 +5,7 @@ use super::host::Operation;
 use super::offline::{facts, request_of};
 use super::session::Session;
 use super::values::{Arguments, amount, date, incoming, object, payee, required, text, units};
-use crate::account::{self, Network};
+use crate::account;
 use crate::balance::ADDRESSES_MAX;
 use crate::funded::Recheck;
 use crate::history::{Entry, Extent, Movement, Query, Sightings};
@@ -14,7 +14,7 @@ use crate::invoice::POLL_INTERVAL;
 use crate::order::digest;
 use crate::wallet::read_address;
 use crate::watch::{Addresses, Incoming, Watcher};
-use crate::{Address, Chain, Error, Invoice, InvoiceStatus, Wallet};
+use crate::{Address, Error, Invoice, InvoiceStatus, Wallet};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -72,16 +72,19 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
         ("spendable", units(balance.spendable)),
         ("pending", units(balance.pending)),
         ("total", units(balance.total())),
-        ("current", session.chain.ensure_recent(&survey.view).is_ok().into()),
+        ("current", balance.current.into()),
     ]))
 }
 
-pub(super) async fn history(session: &Session, arguments: Arguments) -> Result<Value, Error> {
+pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let since_ms = arguments.time_ms("since")?.unwrap_or_default();
     let (owners, extent) = wanted_history(session, arguments).await?;
+    let extent = Extent { since_ms, ..extent };
     let chain = &session.chain;
     // The package shows no balances.
     let statement = chain.most_complete(|| chain.excerpt(Query::new(&owners, extent)), |statement| statement).await?;
-    statement.lacks().iter().for_each(|lack| chain.host().notify(lack));
+    statement.ensure_whole()?;
+    chain.ensure_recent(&statement.listing.view)?;
     Ok(statement.entries.into_iter().map(entry).collect())
 }
 
@@ -142,7 +145,11 @@ pub(super) async fn addresses(session: &Session, mut arguments: Arguments) -> Re
 
 pub(super) async fn new_address(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
     let wallet = session.wallet(&mut arguments)?;
+    let after = arguments.count("after")?;
     arguments.finish()?;
+    if let Some(count) = after {
+        wallet.skip_addresses(count.try_into().unwrap_or(usize::MAX)).await?;
+    }
     wallet.new_address().await.map(text)
 }
 
@@ -218,20 +225,6 @@ impl Addresses for Watched {
     }
 }
 
-/// Returns the block at which a new watcher begins, unless it has to wait for the node.
-async fn first_block(chain: &Chain, given: Option<u64>) -> Result<Option<u64>, Error> {
-    let Some(from) = given else {
-        // A payment between connecting and the first turn of the loop must not be missed.
-        let Network { blocks, is_behind: false, .. } = *chain.network() else { return Ok(None) };
-        return chain.reach(blocks).await.map(|()| Some(blocks.saturating_add(1)));
-    };
-    let next = account::network(chain.client()).await?.blocks.saturating_add(1);
-    if from > next {
-        return Err(Error::input(format!("`from` would skip payments, since the node's next block is {next}")));
-    }
-    Ok(given)
-}
-
 /// Hands over each payment to an address or a wallet. It ends only with an error.
 pub(super) async fn payments(session: &Session, call: u64, mut arguments: Arguments) -> Result<Value, Error> {
     let account = Account::named(session, &mut arguments)?;
@@ -255,8 +248,14 @@ pub(super) async fn payments(session: &Session, call: u64, mut arguments: Argume
         }
     };
     watcher.trust = session.trust.clone();
-    if chain.host().read(progress).await?.is_none() {
-        watcher.from = first_block(chain, from).await?;
+    if let Some(first) = from
+        && chain.host().read(progress).await?.is_none()
+    {
+        let next = account::network(chain.client()).await?.blocks.saturating_add(1);
+        if first > next {
+            return Err(Error::input(format!("`from` would skip payments, since the node's next block is {next}")));
+        }
+        watcher.from = from;
     }
     let receive = async |payment: Incoming| {
         if let (Some(wallet), Ok((owner, _))) = (&wallet, read_address(&payment.address)) {

@@ -53,6 +53,14 @@ impl Arguments {
         self.take(name, "a whole number, and not negative", Value::as_u64)
     }
 
+    /// Takes a `Date`, which arrives in RFC 3339, as milliseconds since 1970 UTC.
+    pub(super) fn time_ms(&mut self, name: &str) -> Result<Option<u64>, Error> {
+        self.take(name, "a Date from 1970 on", |value| {
+            let date = humantime::parse_rfc3339(value.as_str()?).ok()?;
+            date.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis().try_into().ok()
+        })
+    }
+
     /// Takes an amount. A string could mean TIME or units, and a number may have been rounded.
     pub(super) fn amount(&mut self, name: &str) -> Result<Option<Amount>, Error> {
         let kind = "a bigint of units from 0n to 2n ** 64n - 1n, such as 2n * TIME or await parseAmount(\"1.5\")";

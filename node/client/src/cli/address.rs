@@ -4,7 +4,7 @@ use super::node_args::NodeArgs;
 use super::output::Output;
 use super::source::WalletSource;
 use super::state::counter;
-use super::wallet_file::{WalletFile, exported, look_ahead};
+use super::wallet_file::{WalletFile, exported, look_ahead, recognize_created};
 use crate::Error;
 use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
@@ -30,6 +30,9 @@ enum AddressCommand {
         /// Number of addresses to make.
         #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..10_000))]
         count: u16,
+        /// Continue after the first N addresses. A restored wallet needs this once if no node has all blocks.
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..10_000))]
+        after: Option<u16>,
     },
 }
 
@@ -37,48 +40,44 @@ impl AddressArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let addresses = match self.command {
             None => Vec::from_iter(source.read()?.addresses().pop()),
-            Some(AddressCommand::New { count }) => make(count.into(), node, source, output).await?,
+            Some(AddressCommand::New { count, after }) => {
+                make(count.into(), after.map(usize::from), node, source, output).await?
+            }
         };
         output.result(&json!({"address": addresses.last(), "addresses": addresses}), || addresses.join("\n"));
         Ok(Exit::Ok)
     }
 }
 
-/// Returns the number of addresses in use, if a node knows. `known` is the count of a wallet with a counter.
+/// Searches for the addresses in use, and returns their number. `known` is the count of a wallet with a counter.
 async fn search(
     node: &NodeArgs,
     source: &WalletSource,
     unlocked: Option<&UnlockedWallet>,
     known: Option<usize>,
     output: Output,
-) -> Option<usize> {
-    let search =
-        async |is_thorough| source.search(source.connect(node, output).await?, unlocked, is_thorough, output).await;
-    let found = async {
-        let found = search(known.is_none()).await?;
-        if known.is_none_or(|known| found.owners.len() <= known) {
-            return Ok(found);
-        }
-        output.warn("a copy of this wallet has handed out addresses; those that were not paid yet may be repeated");
-        search(true).await
-    };
-    let risk = "if this wallet was restored, the address may have been used before";
-    match found.await.and_then(|found| found.chain.ensure_recent(&found.survey.view).map(|()| found)) {
-        Ok(found) => {
-            if let Some(blocks) = found.survey.view.missing_blocks() {
-                output.warn(&format!("this node lacks {blocks}; {risk}"));
-            }
-            Some(found.owners.len())
-        }
-        Err(error) => {
-            output.warn(&format!("{error}; {risk}"));
-            None
-        }
+) -> Result<usize, Error> {
+    let connected = source.connect(node, output).await?;
+    if known.is_none() {
+        // Without a count, a search that finds no use leaves no record.
+        counter(connected.state.as_ref(), connected.home).raise(connected.chain.host(), |noted| noted.max(1)).await?;
     }
+    let mut found = source.search(connected, unlocked, known.is_none(), output).await?;
+    if known.is_some_and(|known| found.owners.len() > known) {
+        output.warn("a copy of this wallet has handed out addresses; those that were not paid yet may be repeated");
+        found = source.search(source.connect(node, output).await?, unlocked, true, output).await?;
+    }
+    found.chain.ensure_recent(&found.survey.view).map(|()| found.owners.len())
 }
 
 /// Adds addresses to the wallet's file, after all that are known to be used, and returns them.
-async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Vec<String>, Error> {
+async fn make(
+    count: usize,
+    after: Option<usize>,
+    node: &NodeArgs,
+    source: &WalletSource,
+    output: Output,
+) -> Result<Vec<String>, Error> {
     let path = source.file()?;
     let file = source.read()?;
     let state = source.state(file.home()?, file.network()).ok().flatten();
@@ -86,8 +85,19 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
     let counter = counter(state.as_ref(), file.home()?);
     // Every child is hardened, so a new address needs the secret.
     let unlocked = if let WalletFile::Keystore(keystore) = &file { Some(source.unlock(keystore)?) } else { None };
+    let capacity = if let WalletFile::WatchOnly(wallet) = &file { wallet.keys.len() } else { ADDRESSES_MAX };
+    recognize_created(host, &file, state.as_ref()).await?;
     let noted = counter.read(host).await?.map(|noted| noted.max(file.count()));
-    let used = search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), noted, output).await.max(noted);
+    let found = search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), noted, output).await;
+    // A wallet without a further key is refused below, with that reason.
+    if after.is_none()
+        && file.count() < capacity
+        && let Err(unknown) = counter.ensure_counted(host, capacity).await
+    {
+        return Err(found.err().unwrap_or(unknown));
+    }
+    let risk = |error: &Error| output.warn(&format!("{error}; a copy of this wallet may have used the address"));
+    let used = found.inspect_err(risk).ok().max(noted).max(after);
     // Without the lock, concurrent commands would derive the same address. Some network file
     // systems cannot lock a directory.
     let _lock = lock_directory(directory_of(&link_target(&path))).ok();
@@ -97,15 +107,18 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
     let known = file.known_owners(state.as_ref())?.len();
     let addresses = match (file, unlocked) {
         (WalletFile::Keystore(_), Some((_, passphrase))) => {
+            if let Some(keys) = exported(state.as_ref()).filter(|keys| end > *keys && end <= ADDRESSES_MAX) {
+                return Err(Error::input(format!(
+                    "the watch-only wallet has only {keys} keys, and would miss payments to further addresses; bring \
+                     its file here, and extend it with `time-cli wallet export FILE --keys {end}`"
+                )));
+            }
             let mut wallet = Keystore::read(&path)?.unlock(&passphrase)?;
             wallet.extend_to(end)?;
             if known < (end + GAP).min(ADDRESSES_MAX) {
                 look_ahead(&wallet, end, state.as_ref());
             }
             wallet.seal(&passphrase)?.replace(&path)?;
-            if let Some(keys) = exported(state.as_ref()).filter(|keys| end > *keys) {
-                output.warn(&format!("the watch-only wallet sees only the first {keys} addresses; {EXPORT_AGAIN}"));
-            }
             wallet.addresses()
         }
         (WalletFile::WatchOnly(mut wallet), _) if end <= wallet.keys.len() => {
@@ -125,8 +138,9 @@ async fn make(count: usize, node: &NodeArgs, source: &WalletSource, output: Outp
             return Err(Error::input(format!("the watch-only wallet has only {known} keys; {EXPORT_AGAIN}")));
         }
     };
-    if used.is_some() {
-        counter.raise(host, |noted| noted.max(end)).await?;
+    if after.is_some() {
+        counter.state(host, first).await?;
     }
+    counter.raise(host, |noted| noted.max(end)).await?;
     Ok(addresses.into_iter().skip(first).collect())
 }

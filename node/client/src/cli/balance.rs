@@ -5,6 +5,7 @@ use super::output::Output;
 use super::source::WalletSource;
 use crate::Error;
 use crate::exit::Exit;
+use crate::history::date;
 use crate::payer::groups_frozen;
 use clap::Args;
 use serde_json::json;
@@ -23,16 +24,24 @@ pub struct BalanceArgs {
 impl BalanceArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let found = source.find(self.address.as_deref(), self.search, node, output).await?;
-        let sum = found.chain.stated_balance(&found.survey)?;
-        found.warn_of_lag(output);
-        if self.address.is_none() && source.read().is_ok_and(|file| file.group().is_some()) {
-            groups_frozen(&found.survey.view.info).iter().for_each(|reason| output.warn(reason));
+        let mut sum = found.chain.stated_balance(&found.survey)?;
+        let info = &found.survey.view.info;
+        // A node that was behind at connecting has been named.
+        if !sum.current && !found.chain.network().is_behind {
+            output
+                .note(&format!("this node's last block is of {}: it may not know later payments", date(info.time_ms)));
+        }
+        let is_group = self.address.is_none() && source.read().is_ok_and(|file| file.group().is_some());
+        if is_group && let Some(reason) = groups_frozen(info) {
+            sum.frozen = std::mem::take(&mut sum.spendable);
+            output.note(&reason);
         }
         output.result(&json!(sum), || {
             let paid = |height| format!(", paid when the epoch ends, at block {height} or soon after");
             let free = |height| format!(", free from block {height} on");
             let rows = [
                 ("spendable", sum.spendable, String::new()),
+                ("frozen", sum.frozen, String::new()),
                 ("pending", sum.pending, String::new()),
                 ("rewards", sum.rewards, sum.rewards_from.map(paid).unwrap_or_default()),
                 ("bonded", sum.bonded, String::new()),

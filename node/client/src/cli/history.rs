@@ -3,17 +3,16 @@
 use super::node_args::NodeArgs;
 use super::output::{Output, print, table};
 use super::period::{Books, NO_TIP, Period, beginning};
-use super::search::{Found, warn_of_lag};
+use super::search::Found;
 use super::source::WalletSource;
 use crate::exit::Exit;
-use crate::history::{Csv, Entry, Extent, Kind, Statement, net};
+use crate::history::{Csv, Entry, Extent, Kind, net};
 use crate::payroll::list_id;
 use crate::wallet::format_time;
 use crate::{Chain, Error};
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
@@ -45,6 +44,9 @@ pub struct HistoryArgs {
     /// Add the columns kind, address, moved and id, and rows for the genesis and for money that stays in the wallet.
     #[arg(long, requires = "csv")]
     details: bool,
+    /// Accept a node whose last block is old, since a relaunch has ended its chain.
+    #[arg(long)]
+    old_chain: bool,
 }
 
 impl HistoryArgs {
@@ -53,15 +55,31 @@ impl HistoryArgs {
         let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
         if self.period.is_given() {
             let books = chain.most_complete(|| self.period.books(&chain, &owners), |books| &books.source).await?;
-            let ids = self.ids(source, &chain, &books.entries, output).await;
+            let ids = self.ids(source, &chain, &books.entries, output).await?;
             self.print_books(&chain, books, &ids, output)?;
             return Ok(Exit::Ok);
         }
-        let mut entries = Box::pin(self.read(&chain, &owners, output)).await?;
+        let is_table = !self.csv && !output.json;
+        let is_all = self.limit.is_none() && !is_table;
+        let count = self.limit.map_or(TABLE_ROWS, usize::from);
+        let newest = Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL };
+        let statement = Box::pin(chain.best_history(&owners, if is_all { Extent::ALL } else { newest })).await?;
+        let recent = if self.old_chain { Ok(()) } else { chain.ensure_recent(&statement.listing.view) };
+        let whole = statement.ensure_whole().and(recent);
+        let mut entries = statement.entries;
         entries.retain(|entry| self.rewards || self.csv || !entry.coinbase);
-        let ids = self.ids(source, &chain, &entries, output).await;
-        if !self.csv {
-            output.result(&to_json(&entries, &ids), || table_of(&entries));
+        // A person reads the error below the known rows. A file with them would pass for the whole history.
+        if is_table {
+            print(&table_of(&entries));
+            return whole.map(|()| Exit::Ok);
+        }
+        whole?;
+        if self.details && is_all {
+            entries.extend(chain.genesis_entry(&owners));
+        }
+        let ids = self.ids(source, &chain, &entries, output).await?;
+        if output.json {
+            print(&to_json(&entries, &ids).to_string());
             return Ok(Exit::Ok);
         }
         self.print_csv(&entries, &ids, None);
@@ -72,38 +90,14 @@ impl HistoryArgs {
         Ok(Exit::Ok)
     }
 
-    /// Reads the entries, and warns of what they lack.
-    async fn read(&self, chain: &Chain, owners: &[Owner], output: Output) -> Result<Vec<Entry>, Error> {
-        let is_export = self.limit.is_none() && (self.csv || output.json);
-        let count = self.limit.map_or(TABLE_ROWS, usize::from);
-        let newest = Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL };
-        let mut statement = chain.best_history(owners, if is_export { Extent::ALL } else { newest }).await?;
-        warn_of_lag(chain, &statement.listing.view, output);
-        let is_whole = statement.missing_below.is_none();
-        if is_export && statement.listing.tip.is_none() {
-            if statement.lacks_figures && self.csv {
-                return Err(no_figures(&statement));
-            }
-            if !statement.lacks_figures && !is_whole {
-                output.warn(NO_TIP);
-            }
-        }
-        statement.lacks().iter().for_each(|lack| output.warn(lack));
-        if self.details && is_export && is_whole {
-            statement.entries.extend(chain.genesis_entry(owners));
-        }
-        Ok(statement.entries)
-    }
-
     /// Returns the wallet's ids, if the output shows some.
-    async fn ids(&self, source: &WalletSource, chain: &Chain, entries: &[Entry], output: Output) -> Ids {
+    async fn ids(&self, source: &WalletSource, chain: &Chain, entries: &[Entry], output: Output) -> Result<Ids, Error> {
         if !(self.details || output.json) || entries.iter().all(|entry| entry.spent == Some(0)) {
-            return Ids::new();
+            return Ok(Ids::new());
         }
-        let Some(journal) = source.journal(chain) else { return Ids::new() };
-        let ids = journal.ids().await.inspect_err(|error| output.warn(&format!("the ids are missing: {error}")));
+        let Some(journal) = source.journal(chain) else { return Ok(Ids::new()) };
         // All rows of a list are booked under its id.
-        ids.unwrap_or_default().into_iter().map(|(txid, id)| (txid, list_id(&id).to_owned())).collect()
+        Ok(journal.ids().await?.into_iter().map(|(txid, id)| (txid, list_id(&id).to_owned())).collect())
     }
 
     fn print_csv(&self, entries: &[Entry], ids: &Ids, period: Option<[(&str, u64); 2]>) {
@@ -113,11 +107,11 @@ impl HistoryArgs {
 
     fn print_books(&self, chain: &Chain, books: Books, ids: &Ids, output: Output) -> Result<(), Error> {
         let Books { since, until, is_partial, is_early, source, balances, entries } = books;
-        let (opening, closing) = balances.ok_or_else(|| no_figures(&source))?;
+        source.ensure_whole()?;
+        let (opening, closing) = balances.ok_or_else(|| Error::internal("a whole period has no balances"))?;
         if source.listing.tip.is_none() {
             output.warn(NO_TIP);
         }
-        source.lacks().iter().for_each(|lack| output.warn(lack));
         if is_early {
             output.warn(&format!("the opening balance is that of the genesis: {}", beginning(chain)));
         }
@@ -153,10 +147,6 @@ fn to_json(entries: &[Entry], ids: &Ids) -> Value {
         value
     };
     entries.iter().map(with_id).collect()
-}
-
-fn no_figures(statement: &Statement) -> Error {
-    Error::Limit(statement.why_no_figures().to_owned())
 }
 
 /// Returns the kind of an entry unless it is a plain payment, with the money moved if the amount does not show that.

@@ -39,7 +39,7 @@ mod watch;
 
 // For the commands of `timed`.
 #[doc(hidden)]
-pub use {receipt::qr_code, terminal::agrees};
+pub use {receipt::qr_code, terminal::confirm};
 
 // Released under this path.
 #[doc(hidden)]
@@ -74,7 +74,7 @@ use std::process::ExitCode;
         time-cli rpc getblock 12 2                     the same, with parameters (JSON where it is JSON)\n  \
         time-cli rpc help getblock                     what the node says about a method\n\n\
         Exit codes: 0 ok, 1 failed or refused, 2 wrong command line, wallet or access, 5 node unreachable,\n\
-        6 not paid (`status --exit-code`)."
+        6 not paid (`status --wait` or `--exit-code`)."
 )]
 struct TimeCli {
     #[command(flatten)]

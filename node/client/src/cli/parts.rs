@@ -124,12 +124,12 @@ impl<'a> PartPayer<'a> {
     }
 
     /// Checks all unpaid parts, so that a list does not stop halfway for a reason that was known. Returns their fee, or
-    /// `None` if this run has nothing to pay. `of_part` completes an error about one part.
-    pub(super) async fn check(&mut self, of_part: impl Fn(usize, Error) -> Error) -> Result<Option<Amount>, Error> {
-        self.check_parts(of_part).await.map_err(|error| in_context(error, &self.progress, self.output))
+    /// `None` if this run has nothing to pay.
+    pub(super) async fn check(&mut self) -> Result<Option<Amount>, Error> {
+        self.check_parts().await.map_err(|error| in_context(error, &self.progress, self.output))
     }
 
-    async fn check_parts(&mut self, of_part: impl Fn(usize, Error) -> Error) -> Result<Option<Amount>, Error> {
+    async fn check_parts(&mut self) -> Result<Option<Amount>, Error> {
         let wallet = self.progress.wallet();
         let first = self.progress.payroll.order(0, &self.options);
         let id = self.progress.payroll.id.clone();
@@ -149,9 +149,7 @@ impl<'a> PartPayer<'a> {
         let prices = wallet.prices().await?;
         let mut fees = Vec::new();
         for part in self.progress.unpaid() {
-            fees.push(
-                prices.fee(&self.progress.payroll.order(part, &self.options)).map_err(|error| of_part(part, error))?,
-            );
+            fees.push(prices.fee(&self.progress.payroll.order(part, &self.options))?);
         }
         let fee = sum(fees.iter().copied());
         // An attempt that is under way holds money that the balance no longer shows.
@@ -199,18 +197,13 @@ impl<'a> PartPayer<'a> {
         Ok(false)
     }
 
-    /// Tells of the parts that this id has paid, or else of an equal list under another id.
-    pub(super) async fn tell_of_earlier_payments(&self) -> Result<(), Error> {
+    /// Tells of the parts that this id has paid.
+    pub(super) fn tell_of_earlier_payments(&self) {
         let paid = self.progress.payments().len();
-        let payroll = &self.progress.payroll;
         if paid > 0 {
             let rest = self.progress.unpaid_rows().count();
             self.output.note(&format!("{paid} part(s) are final already; the fee is that of the other {rest} row(s)"));
-        } else if let Some(txid) = self.progress.wallet().last_payment(&payroll.order(0, &self.options)).await? {
-            self.output
-                .warn(&format!("the first part was paid before under another id, by {txid}; it is paid once more"));
         }
-        Ok(())
     }
 
     /// Pays or drafts the unpaid parts, and prints the result.

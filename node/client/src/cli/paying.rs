@@ -5,7 +5,7 @@ use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
 use super::succession::refuse_id_of_other;
-use super::terminal::agrees;
+use super::terminal::{confirm, is_interactive};
 use super::tries::{ANY_ORDER, Tries};
 use crate::order::Kind;
 use crate::payer::PayFailure;
@@ -41,8 +41,8 @@ pub struct FeeArgs {
     /// Seconds to wait for the wallet's other payments and for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     pub wait: u64,
-    /// Pay even though the same request or refund was paid before, or a copy of the wallet has made an
-    /// equal payment. Within a state directory, an --id still pays only once.
+    /// Pay even though the same request, refund or list was paid before, or a copy of the wallet has made
+    /// an equal payment. Within a state directory, an --id still pays only once.
     #[arg(long)]
     pub again: bool,
     /// Pay nothing, and record this equal payment by a copy of the wallet as that of the --id. For a list
@@ -230,7 +230,8 @@ impl Observer for Printer {
         };
         self.output
             .warn(&format!("{before}, so this payment exceeds the amount by {} TIME{advice}", format_time(excess)));
-        self.is_refund || agrees(&format!("Pay {now} TIME anyway?"))
+        // Only --again lets a refund get here, and only a request for many payers. A person may know that it is not one.
+        self.is_refund || !is_interactive() || confirm(&format!("Pay {now} TIME anyway?"))
     }
 
     fn warning(&mut self, text: &str) {

@@ -11,7 +11,7 @@ use crate::exit::Exit;
 use crate::rpc::UNCHECKED;
 use crate::system::now_ms;
 use crate::text::{clean_path, clean_text, read_from, read_text};
-use crate::wallet::format_time;
+use crate::wallet::{PrivateFileError, format_time};
 use clap::Args;
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
@@ -43,6 +43,13 @@ pub struct ReceiptArgs {
 
 impl ReceiptArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        // Only a receipt is replaced. An empty file, or a device such as /dev/stdout, has nothing to lose.
+        if let Some(path) = &self.output
+            && path.metadata().is_ok_and(|data| data.is_file() && data.len() > 0)
+            && !read_text(path).is_ok_and(|text| Receipt::parse(clean_text(&text)).is_ok())
+        {
+            return Err(PrivateFileError::Exists(path.clone()).into());
+        }
         let chain = source.chain(node, output).await?;
         // One node may have pruned the block that another keeps.
         let Proof { mut receipt, proven, checkpoint } =

@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 
-/// Exit code of `status --exit-code` for a request that was not paid in full and in time.
+/// Exit code of `status --wait` and `--exit-code` for a request that was not paid in full and in time.
 const UNPAID: u8 = 6;
 /// Longest wait for a node's time, after which this machine's clock is used. A TLS connection and two
 /// calls take up to five round trips, which may last 1.5 s each.
@@ -140,9 +140,9 @@ impl PayArgs {
 pub struct StatusArgs {
     /// The payment request: `timecoin:…`, in quotation marks.
     request: Invoice,
-    /// Seconds to wait for the full amount.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    wait: u64,
+    /// Seconds to wait for the full amount. It implies --exit-code.
+    #[arg(long, value_name = "SECONDS")]
+    wait: Option<u64>,
     /// Exit with 6 unless the request is paid or overpaid.
     #[arg(long)]
     exit_code: bool,
@@ -150,7 +150,8 @@ pub struct StatusArgs {
 
 impl StatusArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<ExitCode, Error> {
-        let status = self.request.status(&connect(node, source, output).await?, Duration::from_secs(self.wait)).await?;
+        let wait = Duration::from_secs(self.wait.unwrap_or_default());
+        let status = self.request.status(&connect(node, source, output).await?, wait).await?;
         output.result(&json!(status), || {
             let due = self.request.request.amount.map(|due| format!(" of {}", format_time(due))).unwrap_or_default();
             let state = json!(status.state);
@@ -165,6 +166,7 @@ impl StatusArgs {
             ));
         }
         let is_paid = matches!(status.state, InvoiceState::Paid | InvoiceState::Overpaid);
-        Ok(if self.exit_code && !is_paid { UNPAID.into() } else { checked(Exit::Ok).into() })
+        let must_be_paid = self.exit_code || self.wait.is_some();
+        Ok(if must_be_paid && !is_paid { UNPAID.into() } else { checked(Exit::Ok).into() })
     }
 }

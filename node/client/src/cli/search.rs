@@ -7,9 +7,7 @@ use super::state::{State, counter};
 use super::wallet_file::{AHEAD_FILE, WalletFile, look_ahead, owners_of};
 use crate::balance::{ADDRESSES_MAX, Survey};
 use crate::funded::Recheck;
-use crate::history::date;
-use crate::host::{Host, Task};
-use crate::rpc::View;
+use crate::host::Task;
 use crate::search::Counter;
 use crate::wallet::{UnlockedWallet, read_address};
 use crate::watch::Addresses;
@@ -19,27 +17,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 use timecoin_protocol::address::Owner;
 
+/// The reason why a command that only reads asks for the passphrase.
+pub(super) const NEEDS_PASSPHRASE: &str = "the passphrase is needed once, to derive the wallet's further addresses";
+
 /// Addresses and their money.
 pub struct Found {
     pub chain: Chain,
     pub owners: Vec<Owner>,
     pub survey: Survey,
-}
-
-impl Found {
-    /// Warns of a node that lags, unless the note at connecting was shown.
-    pub fn warn_of_lag(&self, output: Output) {
-        warn_of_lag(&self.chain, &self.survey.view, output);
-    }
-}
-
-/// Warns if an answer is from a node that lags, unless the note at connecting was shown.
-pub(super) fn warn_of_lag(chain: &Chain, view: &View, output: Output) {
-    let is_noted = chain.network().is_behind && !output.json;
-    if chain.ensure_recent(view).is_err() && !is_noted {
-        output
-            .warn(&format!("this node's last block is of {}: it may not know later payments", date(view.info.time_ms)));
-    }
 }
 
 impl WalletSource {
@@ -60,7 +45,8 @@ impl WalletSource {
         self.search(self.connect(node, output).await?, None, is_thorough, output).await
     }
 
-    /// Searches for a wallet's addresses. Its keystore is unlocked only if more of them are needed.
+    /// Searches for a wallet's addresses. Its keystore is unlocked only if more of them are needed, and the search
+    /// fails if it cannot be.
     pub async fn search(
         &self,
         Connected { chain, keys, home, state }: Connected,
@@ -76,54 +62,31 @@ impl WalletSource {
             }
         };
         let counter = counter(state.as_ref(), home);
-        let is_first = counter.read(chain.host()).await?.is_none();
         let mut known = file.known_owners(state.as_ref())?;
-        let known_count = known.len();
         let mut opened = None;
-        let mut derive = |count: usize| {
+        let derive = |count: usize| {
             if let (WalletFile::Keystore(keystore), true) = (&file, known.len() < count) {
-                let unlock = || {
-                    let warn =
-                        |error| output.warn(&format!("further addresses of this wallet were not searched: {error}"));
-                    self.unlock(keystore).map(|(wallet, _)| wallet).map_err(warn).ok()
+                let wallet = match unlocked.or(opened.as_ref()) {
+                    Some(wallet) => wallet,
+                    None => {
+                        output.detail(NEEDS_PASSPHRASE);
+                        opened.insert(self.unlock(keystore)?.0)
+                    }
                 };
-                if let Some(wallet) = unlocked.or_else(|| opened.get_or_insert_with(unlock).as_ref()) {
-                    known = look_ahead(wallet, count, state.as_ref());
-                }
+                known = look_ahead(wallet, count, state.as_ref());
             }
-            known.iter().take(count).copied().collect()
-        };
-        // A wallet that has never searched may be a restored one. If its known addresses have money,
-        // that is no reason to ask for the passphrase.
-        let needs_no_passphrase = is_first && known_count > file.count() && unlocked.is_none();
-        // The keystore may have handed out any address of a watch-only wallet.
-        let extent = match (is_thorough || matches!(file, WalletFile::WatchOnly(_)), is_first) {
-            (false, true) if needs_no_passphrase => known_count,
-            (false, false) => counter.extent(chain.host(), file.count(), ADDRESSES_MAX).await?.min(known_count),
-            _ => ADDRESSES_MAX,
+            Ok(known.iter().take(count).copied().collect())
         };
         if is_thorough {
             counter.doubt(chain.host()).await;
         }
+        // The keystore may have handed out any address of a watch-only wallet.
+        let extent = match is_thorough || matches!(file, WalletFile::WatchOnly(_)) {
+            true => ADDRESSES_MAX,
+            false => counter.extent(chain.host(), file.count(), ADDRESSES_MAX).await?,
+        };
         let recheck = if is_thorough { Recheck::All } else { Recheck::Funded };
-        let (mut owners, mut survey) = chain.search(&counter, file.count(), extent, recheck, &mut derive).await?;
-        if is_first && survey.used == 0 && extent < ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {
-            (owners, survey) = chain.search(&counter, file.count(), ADDRESSES_MAX, recheck, &mut derive).await?;
-        }
-        if !survey.balance.is_empty() {
-            // Otherwise the failure to unlock the keystore was shown.
-            if known.len() > file.count() {
-                warn_if_unsearched(chain.host(), &file, &counter, known.len(), output).await?;
-            }
-        } else if let Some(blocks) = survey.view.missing_blocks()
-            && survey.spendable.len() < ADDRESSES_MAX
-        {
-            output.warn(&format!(
-                "this node lacks {blocks}, so it cannot show which addresses were used. The first {} have no money; \
-                 `time-cli balance --search` tries all",
-                survey.spendable.len()
-            ));
-        }
+        let (owners, survey) = chain.search(&counter, file.count(), extent, recheck, derive).await?;
         if survey.height.is_none()
             && survey.spendable.len() == ADDRESSES_MAX
             && counter.searched(chain.host()).await? < ADDRESSES_MAX
@@ -135,22 +98,6 @@ impl WalletSource {
         }
         Ok(Found { chain, owners, survey })
     }
-}
-
-/// Warns if a restored keystore may have used addresses beyond the `known` ones, which only its passphrase gives.
-pub(super) async fn warn_if_unsearched(
-    host: &dyn Host,
-    file: &WalletFile,
-    counter: &Counter,
-    known: usize,
-    output: Output,
-) -> Result<(), Error> {
-    if matches!(file, WalletFile::Keystore(_)) && known < ADDRESSES_MAX && counter.searched(host).await? == 0 {
-        output.warn(&format!(
-            "this covers the wallet's first {known} addresses; if it was restored, run `time-cli balance --search` once"
-        ));
-    }
-    Ok(())
 }
 
 /// Size and date of files, to notice a change.

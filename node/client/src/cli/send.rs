@@ -5,14 +5,11 @@ use super::node_args::NodeArgs;
 use super::output::Output;
 use super::paying::{FeeArgs, INPUTS_THAT_FIT, Printer, amount, free_text};
 use super::source::WalletSource;
-use super::terminal::{agrees, unconfirmed};
 use crate::exit::Exit;
-use crate::history::income;
 use crate::text::clean_text;
 use crate::wallet::{BuildError, Draft, SelectionError, format_time, read_address};
 use crate::{Error, Order, Wallet};
 use clap::Args;
-use std::collections::BTreeSet;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::TransactionBody;
@@ -85,7 +82,7 @@ impl SendArgs {
 pub struct RefundArgs {
     /// The payment that this wallet received.
     txid: Txid,
-    /// The part to pay back [default: all of it].
+    /// The part to pay back [default: all of it, unless the transaction paid the wallet several times].
     #[arg(value_parser = amount)]
     amount: Option<Amount>,
     /// Pay back what earlier refunds have left.
@@ -96,31 +93,10 @@ pub struct RefundArgs {
 }
 
 impl RefundArgs {
-    /// Asks before it returns money from several addresses, which may be several customers' deposits.
-    async fn confirm_whole(&self, wallet: &Wallet, output: Output) -> Result<(), Error> {
-        let body = wallet.chain().client().at_any_node(|| wallet.chain().body(self.txid)).await?;
-        let payees: BTreeSet<_> = body.outputs.iter().map(|output| *output.lock.owner()).collect();
-        let own = payees.into_iter().filter(|payee| wallet.public_key(payee).is_some());
-        let parts: Vec<String> = own
-            .map(|payee| format!("{} TIME to {}", format_time(income(&body, payee)), wallet.chain().address(&payee)))
-            .collect();
-        if parts.len() < 2 {
-            return Ok(());
-        }
-        output.warn(&format!(
-            "this payment brought {}; an amount after the txid refunds only a part",
-            parts.join(" and ")
-        ));
-        if agrees("Refund all of it?") { Ok(()) } else { Err(unconfirmed()) }
-    }
-
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let wallet = self.fee.open(source, node, output).await?;
         let mut order = wallet.refund(self.txid, self.amount).await?;
         order.rest = self.rest;
-        if self.amount.is_none() {
-            self.confirm_whole(&wallet, output).await?;
-        }
         let (payer, amount) = order.payee();
         let part = if self.rest { "the rest".to_owned() } else { format!("{} TIME", format_time(amount)) };
         output.detail(&format!("refund of {part} to {}", wallet.chain().address(&payer)));

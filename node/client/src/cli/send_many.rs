@@ -7,10 +7,12 @@ use super::paying::{FeeArgs, Printer, free_text};
 use super::row_files::{TxidsFile, memo_of};
 use super::source::WalletSource;
 use super::terminal::{confirm, unconfirmed};
+use crate::account::limits;
 use crate::exit::Exit;
+use crate::history::is_spoiled;
 use crate::payroll::{ID_BYTES_MAX, ListFiles, Payroll, Progress, Row};
-use crate::text::{decode, printable, read_bytes_within};
-use crate::wallet::{AmountError, Columns, PAYEES_MAX, PayeeList, format_time, read_list};
+use crate::text::{clean_text, decode, printable, read_bytes_within};
+use crate::wallet::{AmountError, Columns, PAYEES_MAX, PayeeList, PayeesError, format_time, read_list};
 use crate::{Chain, Error, Order, Wallet};
 use clap::Args;
 use serde_json::json;
@@ -24,6 +26,8 @@ use timecoin_protocol::amount::Amount;
 const ROWS_MAX: usize = 100_000;
 /// Largest list, in bytes. It leaves each row 670, for a memo and a spreadsheet's other columns.
 const LIST_BYTES_MAX: usize = 64 << 20;
+/// The value of `--memo-column` that sends no column.
+const NO_COLUMN: &str = "none";
 
 /// Arguments of `send-many`.
 #[derive(Clone, Debug, Args)]
@@ -36,7 +40,8 @@ pub struct SendManyArgs {
     /// The column whose amounts are in TIME: its title, or its number from 1.
     #[arg(long, value_name = "COLUMN")]
     amount_column: Option<String>,
-    /// The column with each row's public memo: its title, or its number from 1. Each memo takes a transaction.
+    /// The column with each row's public memo: its title, its number from 1, or `none`. Each memo takes a
+    /// transaction. A list with a column of references needs this choice.
     #[arg(long, value_name = "COLUMN")]
     memo_column: Option<String>,
     /// Write each row into a CSV file, with its txid once that is final.
@@ -64,7 +69,7 @@ impl SendManyArgs {
         let bytes = File::open(&self.file).and_then(|file| read_bytes_within(file, LIST_BYTES_MAX));
         let bytes = bytes.map_err(Error::io("read", &self.file))?;
         let wallet = self.fee.open(source, node, output).await?;
-        let given = self.read(&bytes, wallet.chain(), output)?;
+        let given = self.read(&bytes, wallet.chain()).await?;
         let payroll = Payroll::new(self.fee.id.as_deref().unwrap_or_default(), given.rows.clone());
         if payroll.part_count() > 1 {
             Box::pin(self.pay_in_parts(&wallet, &given, payroll, output)).await?;
@@ -74,31 +79,52 @@ impl SendManyArgs {
         Ok(Exit::Ok)
     }
 
-    fn at_line(&self, line: usize, problem: impl std::fmt::Display) -> Error {
-        Error::input(format!("{}, line {line}: {problem}", self.file.display()))
+    /// Returns the error that names the defects of the list, each on a line.
+    fn refusal(&self, defects: Vec<PayeesError>) -> Error {
+        let lines = defects.iter().map(|defect| format!("{}, {defect}", self.file.display()));
+        Error::input(Vec::from_iter(lines).join("\n"))
     }
 
-    fn read(&self, bytes: &[u8], chain: &Chain, output: Output) -> Result<Given, Error> {
+    fn memo_column(&self) -> Option<&str> {
+        self.memo_column.as_deref().filter(|name| !clean_text(name).eq_ignore_ascii_case(NO_COLUMN))
+    }
+
+    async fn read(&self, bytes: &[u8], chain: &Chain) -> Result<Given, Error> {
         // Excel saves CSV in a legacy encoding. Addresses and amounts are ASCII in all of them.
         let unicode = decode(bytes);
         let is_legacy = unicode.is_err();
         let text = unicode.unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect::<String>().into());
-        let columns = Columns { amount: self.amount_column.as_deref(), memo: self.memo_column.as_deref() };
+        let bytes_max = match self.memo_column() {
+            Some(_) => limits(&chain.client().chain_info().await?).memo_bytes_max,
+            None => 0,
+        };
+        let read_memo = |cell: &str| match memo_of(cell.to_owned()) {
+            _ if cell.is_empty() => Ok(self.memo.clone()),
+            _ if is_legacy && !cell.is_ascii() => {
+                Err("the encoding of the memo is unknown; save the list as \"CSV UTF-8\"".to_owned())
+            }
+            _ if is_spoiled(cell) => Err(format!(
+                "a spreadsheet has spoiled the memo {cell}; format its column as text, and enter it anew. If it is \
+                 meant, write '{cell}"
+            )),
+            memo if memo.len() > bytes_max => {
+                Err(format!("the memo has {} bytes; at most {bytes_max} fit", memo.len()))
+            }
+            memo => Ok(memo),
+        };
+        let columns =
+            Columns { amount: self.amount_column.as_deref(), memo: self.memo_column(), read_memo: &read_memo };
         let PayeeList { payees, amount_column, ignored_columns, memos, ignored_memos } =
-            read_list(&text, chain.network().kind, columns, ROWS_MAX)
-                .map_err(|error| self.at_line(error.line, error.reason))?;
-        if let Some((line, _)) = memos.iter().find(|(_, memo)| is_legacy && !memo.is_ascii()) {
-            return Err(self.at_line(*line, "the encoding of the memo is unknown; save the list as \"CSV UTF-8\""));
-        }
+            read_list(&text, chain.network().kind, columns, ROWS_MAX).map_err(|defects| self.refusal(defects))?;
         if let (Some((number, column)), None) = (ignored_memos, &self.memo_column) {
-            output.warn(&format!(
-                "{column} is not sent, so a payee's request with such a reference stays open; --memo-column {number} \
-                 pays each row with its own public memo"
-            ));
+            return Err(Error::input(format!(
+                "{} has references in {column}. Without them, the payees' requests stay open, but memos are public; \
+                 add `--memo-column {number}` to send them, or `--memo-column {NO_COLUMN}` to pay without them",
+                self.file.display()
+            )));
         }
         let total = Amount::checked_sum(payees.iter().map(|(_, amount)| *amount)).ok_or(AmountError::TooLarge)?;
-        let (lines, cells): (Vec<usize>, Vec<String>) = memos.into_iter().unzip();
-        let memos = cells.into_iter().map(|cell| if cell.is_empty() { self.memo.clone() } else { memo_of(cell) });
+        let (lines, memos): (Vec<usize>, Vec<String>) = memos.into_iter().unzip();
         let rows = payees.into_iter().zip(memos).map(|((to, amount), memo)| Row { memo, to, amount }).collect();
         Ok(Given { rows, lines, total, amount_column, ignored_columns })
     }
@@ -117,9 +143,6 @@ impl SendManyArgs {
         // A retry needs no money of its own, so a lack of it is reported only when paying.
         let fee = wallet.estimate_fee(&order).await.ok();
         self.show(given, fee, 1, wallet.chain(), output);
-        if let Some(txid) = wallet.last_payment(&order).await? {
-            output.warn(&format!("this list was paid before, by {txid}; unless this is a retry, it is paid once more"));
-        }
         self.confirm()?;
         let result = self.fee.pay(wallet, order.clone(), &mut Printer::new(output)).await;
         let Some(file) = file else { return result.map(drop) };
@@ -162,10 +185,10 @@ impl SendManyArgs {
         let parts = payroll.parts_of(&given.rows);
         let mut payer = PartPayer::new(Progress::of(wallet, payroll).await?, &self.fee, output)?;
         let result = async {
-            let fee = payer.check(|part, error| self.naming_line(given, &parts, part, error)).await?;
+            let fee = payer.check().await?;
             if let Some(fee) = fee {
                 self.show(given, Some(fee), count, wallet.chain(), output);
-                payer.tell_of_earlier_payments().await?;
+                payer.tell_of_earlier_payments();
                 self.confirm()?;
             }
             payer.pay().await
@@ -182,15 +205,6 @@ impl SendManyArgs {
         result
     }
 
-    /// Adds the line of a part's first row to an error about its memo.
-    fn naming_line(&self, given: &Given, parts: &[usize], part: usize, error: Error) -> Error {
-        let line = parts.iter().zip(&given.lines).find(|(of_row, _)| **of_row == part).map(|(_, line)| *line);
-        match (error, line) {
-            (Error::Limit(problem), Some(line)) if problem.contains("memo") => self.at_line(line, problem),
-            (error, _) => error,
-        }
-    }
-
     fn txids_file(&self) -> Result<Option<TxidsFile<'_>>, Error> {
         self.txids.as_deref().map(|path| TxidsFile::new(path, self.fee.id.as_deref())).transpose()
     }
@@ -204,7 +218,7 @@ impl SendManyArgs {
         let Given { rows, total, amount_column, ignored_columns, .. } = given;
         let mut counts: BTreeMap<Owner, usize> = BTreeMap::new();
         rows.iter().for_each(|row| *counts.entry(row.to).or_default() += 1);
-        let has_memos = self.memo_column.is_some();
+        let has_memos = self.memo_column().is_some();
         let cells = |row: &Row| {
             let mut cells = vec![chain.address(&row.to), format_time(row.amount)];
             cells.extend(has_memos.then(|| printable(&row.memo)));

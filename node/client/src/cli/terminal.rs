@@ -80,19 +80,14 @@ pub fn is_interactive() -> bool {
 /// Asks a question at the terminal. Without a terminal the answer is no.
 pub fn confirm(question: &str) -> bool {
     let mut answer = String::new();
-    stdin().is_terminal()
+    is_interactive()
         && write!(stderr(), "{question} [y/N] ").and_then(|()| stdin().read_line(&mut answer)).is_ok()
         && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
-/// Asks a person, if there is one. A program always agrees.
-pub fn agrees(question: &str) -> bool {
-    !is_interactive() || confirm(question)
-}
-
 /// Returns the error for a summary that was not confirmed.
 pub fn unconfirmed() -> Error {
-    let advice = if stdin().is_terminal() { "" } else { "; confirm the summary at a terminal, or add --yes" };
+    let advice = if is_interactive() { "" } else { "; confirm the summary at a terminal, or add --yes" };
     Error::input(format!("nothing was signed{advice}"))
 }
 

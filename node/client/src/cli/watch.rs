@@ -2,15 +2,16 @@
 
 use super::node_args::NodeArgs;
 use super::output::Output;
-use super::search::{LiveAddresses, warn_if_unsearched};
+use super::search::{LiveAddresses, NEEDS_PASSPHRASE};
 use super::source::{Connected, Keys, WalletSource};
 use super::state::counter;
-use super::wallet_file::{owners_of, recognize_created};
+use super::wallet_file::{WalletFile, look_ahead, owners_of, recognize_created};
 use crate::Error;
 use crate::balance::ADDRESSES_MAX;
 use crate::exit::Exit;
 use crate::text::clean_text;
-use crate::wallet::read_address;
+use crate::wallet::{PrivateFileError, create_private, read_address, state_beside};
+use crate::watch::signature::new_secret;
 use crate::watch::{Incoming, Receiver, Watcher};
 use clap::Args;
 use serde_json::json;
@@ -27,14 +28,14 @@ pub struct WatchArgs {
     /// FILE.state/refused.
     #[arg(long, value_name = "FILE")]
     progress: PathBuf,
-    /// First block height to report, if the progress file is new [default: the next block].
+    /// First block height to report, if the progress file is new [default: the oldest that a node has].
     #[arg(long, value_name = "HEIGHT")]
     from: Option<u64>,
     /// Send each payment to a URL as a webhook (standardwebhooks.com); any status of 200 to 299
     /// accepts it.
     #[arg(long, value_name = "URL", required_unless_present = "exec")]
     webhook: Option<String>,
-    /// File with the secret that signs webhooks.
+    /// File with the secret that signs webhooks [default: a new one, in PROGRESS.state/webhook.secret].
     #[arg(long, value_name = "FILE", requires = "webhook")]
     secret_file: Option<PathBuf>,
     /// Run a program for each payment, passing one line of JSON on standard input; exit code 0
@@ -100,23 +101,40 @@ impl WatchArgs {
         let kind = file.network();
         let state = source.state(home, kind)?;
         let counter = counter(state.as_ref(), home);
-        if !self.progress.exists() && counter.read(client.host()).await?.is_none() {
+        recognize_created(client.host(), &file, state.as_ref()).await?;
+        let extent = counter.extent(client.host(), file.count(), ADDRESSES_MAX).await?.min(ADDRESSES_MAX);
+        let is_first = !self.progress.exists() && counter.read(client.host()).await?.is_none();
+        if let WalletFile::Keystore(keystore) = &file
+            && file.known_owners(state.as_ref())?.len() < extent
+        {
+            output.detail(NEEDS_PASSPHRASE);
+            look_ahead(&source.unlock(keystore)?.0, extent, state.as_ref());
+        }
+        if is_first {
             source.find(None, false, node, output).await?;
-        } else {
-            recognize_created(client.host(), &file, state.as_ref()).await?;
-            let known = file.known_owners(state.as_ref())?.len();
-            warn_if_unsearched(client.host(), &file, &counter, known, output).await?;
+        } else if extent == ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {
             // A complete search lets the watcher follow fewer addresses. It works without one too, so a failure is
-            // ignored, and --genesis must not move the wallet. A start at the next block must not wait for it.
-            let has_first_block = self.from.is_some() || self.progress.exists();
-            if has_first_block && known == ADDRESSES_MAX && counter.searched(client.host()).await? < known {
-                let mut node = node.clone();
-                node.genesis = None;
-                let _ = source.find(None, false, &node, output).await;
-            }
+            // ignored, and --genesis must not move the wallet.
+            let mut node = node.clone();
+            node.genesis = None;
+            let _ = source.find(None, false, &node, output).await;
         }
         let addresses = LiveAddresses::new(client.clone(), source.file()?, state, home);
         Ok((Watcher::of_wallet(client, Arc::new(addresses.clone()), kind, &self.progress), Some(addresses)))
+    }
+
+    /// Returns the file with the webhook's secret. Without a signature, anybody who reaches the shop could report payments.
+    fn secret_file(&self, output: Output) -> Result<PathBuf, Error> {
+        if let Some(given) = &self.secret_file {
+            return Ok(given.clone());
+        }
+        let file = state_beside(&self.progress).join("webhook.secret");
+        match create_private(&file, new_secret().as_bytes()) {
+            Ok(()) | Err(PrivateFileError::Exists(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        output.detail(&format!("webhooks are signed with the secret in {}", file.display()));
+        Ok(file)
     }
 
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, root: Root, output: Output) -> Result<Exit, Error> {
@@ -125,7 +143,7 @@ impl WatchArgs {
             output.note(&format!("{word} is passed to the program; put it before --exec if it is meant for time-cli"));
         }
         let receiver = &match &self.webhook {
-            Some(url) => Receiver::webhook(clean_text(url), self.secret_file.as_deref())?,
+            Some(url) => Receiver::webhook(clean_text(url), &self.secret_file(output)?)?,
             None => Receiver::program(command)?,
         };
         let (mut watcher, addresses) = self.watcher(node, source, output).await?;

@@ -7,6 +7,8 @@ use crate::text::printable;
 
 /// Number of digits that a spreadsheet's number holds.
 const DIGITS_MAX: usize = 15;
+/// The error `#N/A` in several languages. All other errors end in `!` or `?`.
+const NOT_AVAILABLE: [&str; 7] = ["N/A", "NV", "N/D", "N/B", "Н/Д", "SAKNAS", "I/T"];
 const MONTHS: &str = "january february march april may june july august september october november december";
 
 /// Quotes text so that a spreadsheet keeps it.
@@ -32,8 +34,23 @@ pub(crate) fn text_cell(text: &str, decimal_comma: bool) -> String {
 fn is_altered(text: &str) -> bool {
     // East Asian versions read the wide signs as their plain forms. An apostrophe or a space would be dropped.
     let is_sign = |first: char| "+-−＝＋－＠'".contains(first) || first.is_whitespace();
-    let is_error = text == "#N/A" || text.starts_with('#') && text.ends_with(['!', '?']);
+    let is_error = text.starts_with('#') && text.ends_with(['!', '?']) || is_spoiled(text);
     text.starts_with(is_sign) || is_error || (is_number(text) || is_date(text)) && !is_kept(text)
+}
+
+/// Returns whether text is what a spreadsheet writes in place of a value: an error such as `#REF!`, or a long number
+/// that it has cut to `1.23457E+15`. None of these has a control character.
+pub(crate) fn is_spoiled(text: &str) -> bool {
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let is_name = |name: &str| name.chars().all(|sign| sign.is_uppercase() || "¡¿/_0".contains(sign));
+    if let Some(name) = text.strip_prefix('#') {
+        let is_filled = name.len() > 1 && name.chars().all(|sign| sign == '#');
+        return is_filled || NOT_AVAILABLE.contains(&name) || name.strip_suffix(['!', '?']).is_some_and(is_name);
+    }
+    let is_cut = |(mantissa, exponent): (&str, &str)| {
+        is_digits(&mantissa.replacen(['.', ','], "", 1)) && exponent.len() == 2 && is_digits(exponent)
+    };
+    text.strip_prefix("Err:").is_some_and(is_digits) || text.to_uppercase().split_once("E+").is_some_and(is_cut)
 }
 
 /// Returns whether a number or a date loses nothing: a short integer, or a date in ISO 8601.

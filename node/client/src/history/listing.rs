@@ -54,7 +54,7 @@ pub(crate) struct Listing {
     /// The height from which the nodes know all transactions. Nodes up to 0.2.0 do not say.
     pub(super) known_from: Option<u64>,
     /// The time after which they do.
-    known_from_ms: Option<u64>,
+    pub(super) known_from_ms: Option<u64>,
 }
 
 /// The next page of some addresses.
@@ -202,6 +202,15 @@ impl Chain {
                 Some(error) => return Err(error),
             }
         }
+    }
+
+    /// Returns whether the owners may have had money before the block `first`, according to a node.
+    pub(crate) async fn had_money(&self, owners: &[Owner], first: u64) -> Result<bool, Error> {
+        let listing = self.list(Query { from: first, wants_total: true, ..Query::new(owners, Extent::ALL) }).await?;
+        let Some(Tip { height, total: Some(total), .. }) = listing.tip else { return Ok(true) };
+        let in_blocks = listing.entries.iter().filter(|entry| entry.height.is_some_and(|at| at <= height));
+        let gained = in_blocks.map(|entry| Some(i128::from(entry.received) - i128::from(entry.spent?)));
+        Ok(gained.sum::<Option<i128>>() != Some(total.into()))
     }
 
     /// Returns the height up to which a list has all transactions, so that they need never be listed again.

@@ -17,7 +17,7 @@ mod slashing;
 mod statement;
 
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use cells::text_cell;
+pub(crate) use cells::{is_spoiled, text_cell};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use csv::Csv;
 pub use csv::to_csv;
@@ -105,15 +105,15 @@ pub(crate) fn net(entry: &Entry) -> String {
 impl Chain {
     /// Returns the transactions of these addresses together, and the slashings of their stake, newest first.
     ///
-    /// If a node lacks a part of the history, the others are asked. If all do, the most complete history is returned, and
-    /// the host gets a notice. [`first_block`](Self::first_block) then says where it begins.
+    /// If a node lacks a part of the history, the others are asked.
     ///
     /// # Errors
-    /// The node does not answer, or calls a transaction final without proof.
+    /// [`Error::Incomplete`] if all lack a part of the extent, and [`Error::Behind`] if all lag. The node does not answer,
+    /// or calls a transaction final without proof.
     pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
         let statement = Box::pin(self.best_history(owners, extent)).await?;
-        statement.lacks().iter().for_each(|lack| self.host().notify(lack));
-        Ok(statement.entries)
+        statement.ensure_whole()?;
+        self.ensure_recent(&statement.listing.view).map(|()| statement.entries)
     }
 
     /// Returns the money of the addresses in the genesis as an entry, if they had any.

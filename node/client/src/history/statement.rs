@@ -3,7 +3,7 @@
 //! One known balance fixes all others. It is the money in the genesis if the history is whole, and otherwise the total
 //! that came with the list. A balance from a second call would be of another moment, or of another node.
 //!
-//! A statement is whole, or says what it lacks. Before one with a lack is accepted, all other nodes are asked.
+//! A statement reaches its caller only if it is whole. Before one with a lack is refused, all other nodes are asked.
 
 use super::{Entry, Extent, Listing, Query, date, sum};
 use crate::{Chain, Error};
@@ -33,35 +33,23 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    /// Returns a warning for each thing that is missing, with its remedy.
-    pub(crate) fn lacks(&self) -> Vec<String> {
-        let blocks =
-            |first| format!("this node lacks blocks below {first}; ask an archive node for all older payments");
-        let slashings = "this node does not list slashed stake. If these addresses had any, the loss is missing or shown \
-            as a fee; ask a current node of a version after 0.5.0";
-        let burn = |txid| {
-            format!(
-                "{txid} may have spent slashed stake from a block that this node lacks. If so, that loss is in its fee, \
-                 and earlier balances are too high by it; ask an archive node"
-            )
-        };
-        let lacks = [
-            self.missing_below.map(blocks),
-            self.lacks_figures.then(|| self.why_no_figures().to_owned()),
-            self.lacks_slashings.then(|| slashings.to_owned()),
-            self.doubtful_fee.map(burn),
-        ];
-        lacks.into_iter().flatten().collect()
-    }
-
-    /// Returns the cause of unknown amounts or balances, with its remedy.
-    pub(crate) fn why_no_figures(&self) -> &'static str {
-        if self.listing.tip.is_some() || self.entries.iter().any(|entry| entry.booking.amount.is_none()) {
-            "some amounts and balances are unknown, since this node lacks the old coins that a payment has spent; ask an archive node"
+    /// Fails if a payment or a figure up to the node's last block is missing.
+    pub(crate) fn ensure_whole(&self) -> Result<(), Error> {
+        let mut since_ms = None;
+        let why = if let Some(first) = self.missing_below {
+            since_ms = self.listing.known_from_ms.map(|time_ms| (time_ms / 1_000 + 1).saturating_mul(1_000));
+            let reach = since_ms.map(|since_ms| format!(", and so payments before {}", date(since_ms)));
+            format!("the node lacks the blocks below {first}{}", reach.unwrap_or_default())
+        } else if self.lacks_figures {
+            "the node lacks the old blocks from which some amounts or balances follow".to_owned()
+        } else if self.lacks_slashings {
+            "the node does not list slashed stake, which these addresses may have had".to_owned()
+        } else if let Some(txid) = self.doubtful_fee {
+            format!("{txid} may have spent slashed stake from a block that the node lacks")
         } else {
-            "the balances are unknown: a node up to 0.4.0 that lacks old blocks cannot give them while payments arrive. \
-             Upgrade it, or ask an archive node"
-        }
+            return Ok(());
+        };
+        Err(Error::Incomplete { why, since_ms })
     }
 }
 

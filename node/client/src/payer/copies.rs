@@ -156,7 +156,8 @@ impl Wallet {
                 Ok(None) => {}
                 Ok(Some(excess)) if facts.again => observer.warning(&excess),
                 Ok(Some(excess)) => result = Err(Error::input(format!("{excess}; --again sends it anyway"))),
-                Err(doubt) => observer.warning(&warning(doubt)),
+                Err(doubt) if facts.again => observer.warning(&warning(doubt)),
+                Err(doubt) => result = Err(doubt),
             }
         }
         match result {

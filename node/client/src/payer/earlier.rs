@@ -127,8 +127,9 @@ impl Wallet {
     /// Returns a message if a drafted refund and the other refunds on the chain exceed their payment.
     pub(super) async fn excess_of_refund(&self, draft: &TransactionBody) -> Result<Option<String>, Error> {
         let Some(refunded) = refunded_by(&draft.memo) else { return Ok(None) };
-        let order = self.refund(refunded, None).await?;
-        let (payee, due) = order.payee();
+        let order = self.refund(refunded, Some(Amount::ZERO)).await?;
+        let (payee, _) = order.payee();
+        let due = order.due.unwrap_or_default();
         let (mut others, _) = self.look_up(&self.start(&order).await?).await?;
         others.retain(|seen| self.is_own(&seen.body) && seen.body != *draft);
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
@@ -160,14 +161,20 @@ impl Wallet {
         let decision = match (order.kind, own_pending) {
             (Kind::Refund, _) => self.refund_due(run, open, resumed, &proven, own_pending.copied()).await?,
             (_, Some(seen)) => Break(wait_for(seen)),
-            _ if is_guarded_request(order) => self.request_due(run, open, &proven).await?,
+            _ if is_guarded_request(order) => self.request_due(run, open, resumed, &proven).await?,
             _ => return Ok(Continue(order.outputs.clone())),
         };
         Ok(decision.map_continue(|amount| order.outputs.iter().map(|output| Output { amount, ..*output }).collect()))
     }
 
     /// `others` are the proven sightings besides the attempts of the resumed record.
-    async fn request_due(&self, run: &Run<'_>, open: &Open<'_>, others: &[&Sighting]) -> Decision {
+    async fn request_due(
+        &self,
+        run: &Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+        others: &[&Sighting],
+    ) -> Decision {
         let order = run.order;
         let (payee, amount) = order.payee();
         if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body)) {
@@ -176,13 +183,21 @@ impl Wallet {
         let (Some(due), Some(last)) = (order.due, others.last()) else { return Ok(Continue(amount)) };
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
         let mut earlier = Earlier { txid: last.txid, paid, due, paying: Some(amount) };
-        let own_part = self.own_part(order, open, others).await?;
-        match (earlier.rest(), own_part) {
+        // Without a deadline, a request may be a printed code for many payers, so that only the own payments count.
+        let counted = match self.own_part(order, open, others).await? {
+            None if order.deadline_ms < u64::MAX && !order.rest => {
+                if let Some(record) = resumed.filter(|record| !record.live().is_empty()) {
+                    return Err(unfinished(record, format!("{} has paid the same request", last.txid)));
+                }
+                Some(last.txid)
+            }
+            own_part => own_part,
+        };
+        match (earlier.rest(), counted) {
             (Amount::ZERO, _) if order.rest => return Err(Error::AlreadyPaid(last.txid)),
             (rest, _) if order.rest => earlier.paying = Some(rest),
             (Amount::ZERO, Some(txid)) => return Err(Error::AlreadyPaid(txid)),
             (rest, Some(txid)) => return Err(Error::PartlyPaid { txid, paid, rest }),
-            // Only others have paid. A request may be meant for many payers, so a stranger's payment must not block it.
             (_, None) => {}
         }
         Ok(tell(run, earlier))
@@ -266,16 +281,20 @@ pub(super) async fn refuse_repeat(order: &Order, open: &Open<'_>, resumed: Optio
     open.records.iter().find(is_related).map_or(Ok(()), |record| Err(unfinished(record, "pays the same request")))
 }
 
-/// Returns a warning if a plain order has the payee, amount and reference of a request that the wallet has paid.
-/// It is not refused, since plain orders may be paid any number of times.
-pub(super) async fn warning_of_repeat(order: &Order, open: &Open<'_>) -> Option<String> {
-    if order.kind != Kind::Plain || order.memo.is_empty() || order.again {
-        return None;
-    }
-    let txid = open.payment_of(&order.released_key()).await.ok()??;
-    Some(format!(
-        "this wallet has paid a request with the same payee, amount and reference, by {txid}; this pays again"
-    ))
+/// Returns whether an order is a list that only its contents name.
+pub(super) fn is_guarded_list(order: &Order) -> bool {
+    order.kind == Kind::List && order.id.is_none() && !order.again
+}
+
+/// Refuses a list that the wallet has paid, and a plain order with the payee, amount and reference of a paid request.
+pub(super) async fn refuse_equal(order: &Order, open: &Open<'_>) -> Result<(), Error> {
+    let may_be_request = order.kind == Kind::Plain && !order.memo.is_empty() && !order.again;
+    let topic = match order.topic() {
+        Some(topic) if is_guarded_list(order) => topic,
+        _ if may_be_request => order.released_key(),
+        _ => return Ok(()),
+    };
+    open.payment_of(&topic).await?.map_or(Ok(()), |txid| Err(Error::AlreadyPaid(txid)))
 }
 
 /// Returns the step that awaits the wallet's pending payment for the same order.

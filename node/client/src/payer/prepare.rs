@@ -1,6 +1,6 @@
 //! Decides, under the journal's lock, whether an order is new, a retry, or paid.
 
-use super::earlier::{refuse_repeat, warning_of_repeat};
+use super::earlier::{is_guarded_list, refuse_equal, refuse_repeat};
 use super::funding::{is_anchor_busy, reserved};
 use super::stake::naming_attempt;
 use super::step::{Run, Step, unfinished};
@@ -26,6 +26,7 @@ const TIDIED_MAX: usize = 8;
 fn must_follow(order: &Order, key: &str, record: &Record) -> bool {
     order.kind == Kind::Everything
         || order.id.is_some() && record.facts.id == order.id
+        || is_guarded_list(order) && record.facts.topic == order.topic()
         || order.is_once() && (record.is_for(order, key) || record.facts.topic == order.topic())
 }
 
@@ -48,9 +49,9 @@ impl Wallet {
         self.tidy(&mut open, TIDIED_MAX).await?;
         if resumed.as_ref().is_none_or(|record| record.live().is_empty()) {
             refuse_doubt(order, &key, &open)?;
+            refuse_equal(order, &open).await?;
         }
         refuse_repeat(order, &open, resumed.as_ref()).await?;
-        run.warnings.extend(warning_of_repeat(order, &open).await);
         if is_anchor_busy(&open, resumed.as_ref()) {
             return Ok(Step::Wait(Error::Busy));
         }

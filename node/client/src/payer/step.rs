@@ -25,7 +25,8 @@ pub(super) const TURN_WAIT: Duration = Duration::from_secs(600);
 
 /// A witness of a payment's progress. `()` ignores it.
 pub trait Observer {
-    /// Learns of earlier payments of a request or refund. Returns whether to go on.
+    /// Learns of earlier payments of a refund, or of a request that the order completes or that has no deadline, and
+    /// so may be for many payers. Returns whether to go on.
     fn earlier(&mut self, _earlier: &Earlier) -> bool {
         true
     }

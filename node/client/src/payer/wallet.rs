@@ -15,10 +15,7 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::transaction::TransactionBody;
-
-/// The warning for a new address of a wallet whose old blocks no search has seen.
-const MAY_BE_USED: &str = "if this wallet was restored, the address may have been used before";
+use timecoin_protocol::transaction::{Output, TransactionBody};
 
 /// Keys and their money on one network. Many tasks and processes may pay from it at once.
 #[derive(Debug)]
@@ -180,7 +177,7 @@ impl Wallet {
         }
         let no_counter = Counter::new(None, self.home());
         let counter = if self.keys.can_grow() { &self.counter } else { &no_counter };
-        self.chain.search(counter, self.keys.listed, extent, recheck, |count| self.keys.owners(count)).await
+        self.chain.search(counter, self.keys.listed, extent, recheck, |count| Ok(self.keys.owners(count))).await
     }
 
     /// Returns the owners of the addresses in use.
@@ -212,22 +209,36 @@ impl Wallet {
     /// Returns an address that no process with this state directory has handed out or found in use.
     ///
     /// # Errors
-    /// The node does not answer, or the wallet has no further key.
+    /// [`Error::UnknownAddresses`] if the state directory is new and no node has all blocks, since an emptied address
+    /// shows only there; see [`skip_addresses`](Self::skip_addresses). The node does not answer, or the wallet has no
+    /// further key.
     pub async fn new_address(&self) -> Result<Address, Error> {
-        let (owners, survey) = self.search().await?;
-        if self.counter.read(self.chain.host()).await?.is_none() {
-            // Without a saved count of its addresses, the wallet may have been restored, and only the chain shows which
-            // are used. A lagging node would miss some, and the wallet would hand out one of them again.
-            self.chain.ensure_recent(&survey.view)?;
+        let host = self.chain.host();
+        if self.counter.read(host).await?.is_none() {
+            // Without a count, a search that finds no use leaves no record.
+            self.counter.raise(host, |noted| noted.max(self.keys.listed)).await?;
         }
-        if self.searched_from().await? != BIRTH {
-            self.chain.host().notify(MAY_BE_USED);
+        let (owners, survey) = self.search().await?;
+        if self.keys.can_grow() && self.counter.ensure_counted(host, self.keys.capacity()).await.is_err() {
+            return self.chain.ensure_recent(&survey.view).and(Err(Error::UnknownAddresses));
         }
         let used = owners.len();
-        let count = self.counter.raise(self.chain.host(), |noted| noted.max(used) + 1).await?;
+        let count = self.counter.raise(host, |noted| noted.max(used) + 1).await?;
         let owner = self.keys.owners(count).get(count - 1).copied();
         let owner = owner.ok_or_else(|| Error::input("the wallet has no further address"))?;
         Ok(Address::new(owner, self.chain.network().kind))
+    }
+
+    /// States that the wallet and its copies have handed out at most `count` addresses, so that
+    /// [`new_address`](Self::new_address) continues after them at any node.
+    ///
+    /// # Errors
+    /// The wallet has no address after them, or the state directory cannot be written.
+    pub async fn skip_addresses(&self, count: usize) -> Result<(), Error> {
+        if count >= self.keys.capacity() {
+            return Err(Error::input(format!("the wallet has only {} addresses", self.keys.capacity())));
+        }
+        self.counter.state(self.chain.host(), count).await
     }
 
     /// Returns the wallet's money, according to a node.
@@ -258,7 +269,8 @@ impl Wallet {
     /// the payment. Only [`again`](Order::again) goes beyond it.
     ///
     /// # Errors
-    /// The payment is not proven to be final, or did not pay this wallet that much.
+    /// The payment is not proven to be final, or did not pay this wallet that much. A transaction that pays the wallet
+    /// several times needs a `part`.
     pub async fn refund(&self, txid: Txid, part: Option<Amount>) -> Result<Order, Error> {
         let prove = || async { self.chain.prove(txid).await.map_err(|error| self.chain.naming_blocks(error)) };
         let (body, proven) = self.chain.client().at_any_node(prove).await?;
@@ -266,23 +278,23 @@ impl Wallet {
         let payers = payers(&body);
         let received = paid_to(&body, &own);
         let amount = part.unwrap_or(received);
+        let deposits = body.outputs.iter().filter(|output| own.contains(output.lock.owner()));
         let problem = match payers.first() {
             None => "it is a reward and has no payer".to_owned(),
             _ if payers.iter().any(|payer| own.contains(payer)) => "this wallet made it".to_owned(),
             _ if received == Amount::ZERO => "it paid nothing to this wallet".to_owned(),
+            // An exchange pays the withdrawals of many customers in one transaction.
+            _ if part.is_none() && deposits.clone().count() > 1 => {
+                let text = |output: &Output| {
+                    format!("{} TIME to {}", format_time(output.amount), self.chain.address(output.lock.owner()))
+                };
+                let parts = Vec::from_iter(deposits.map(text)).join(" and ");
+                format!("it brought {parts}, which may be from different customers; write the amount after the txid")
+            }
             _ if amount > received => format!("it paid only {} TIME", format_time(received)),
             Some(payer) => return Ok(Order::refund(txid, *payer, amount, received, proven.time_ms)),
         };
         Err(Error::input(format!("cannot refund {txid}: {problem}")))
-    }
-
-    /// Returns the transaction that last paid an equal request, refund or [list](Order::many).
-    ///
-    /// # Errors
-    /// The state directory cannot be used.
-    pub async fn last_payment(&self, order: &Order) -> Result<Option<Txid>, Error> {
-        let Some(topic) = order.topic() else { return Ok(None) };
-        self.journal.lock().await?.payment_of(&topic).await
     }
 
     /// Makes the wallet's payments on other networks count on this one, after a relaunch. Their ids

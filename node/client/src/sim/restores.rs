@@ -14,6 +14,7 @@ use super::node::{LAG_MS_MAX, Mode};
 use super::world::{State, World};
 use crate::balance::ADDRESSES_MAX;
 use crate::funded::Recheck;
+use crate::search::Counter;
 use crate::wallet::unsigned;
 use crate::watch::{Incoming, Watcher};
 use crate::{Chain, Error, Observer, Order, Trust, Wallet};
@@ -83,6 +84,13 @@ pub async fn run(world: &World) {
         sweep(&mut state, customers);
     }
     world.sleep_ms(3 * LAG_MS_MAX).await;
+    if world.one_in(3) {
+        // The manual asks for `balance --search`, which begins with this doubt.
+        Origin::Backup.restore(&mut world.state());
+        let process = Process::start(world, STEPS);
+        let client = process.client();
+        process.run(600_000, Counter::new(Some("restored".as_ref()), own(0)).doubt(client.host())).await;
+    }
     let from = prune(&mut world.state());
     balance(world).await;
 
@@ -162,6 +170,7 @@ async fn count_searches(world: &World) {
     let last = address_text(&own(KEYS.len() - 1), Devnet);
     // The backup is that of a wallet which was created here.
     let mut allowed = usize::from(!matches!(origin, Origin::Backup));
+    let knows_addresses = allowed == 0 || world.state().nodes.iter().any(|node| node.first_block == 1);
     let mut commands = Vec::new();
     for number in 0..4 {
         let command = ["balance", "address", "payout"][world.below(3) as usize];
@@ -180,7 +189,11 @@ async fn count_searches(world: &World) {
         let result = process.run(600_000, Box::pin(work)).await;
         let searches = process.surveys.lock().unwrap().iter().filter(|request| request.contains(&last)).count();
         commands.push((command, searches));
-        world.check(matches!(result, Some(Ok(()))) && searches <= allowed, || {
+        let is_right = match &result {
+            Some(result) if command == "address" && !knows_addresses => matches!(result, Err(Error::UnknownAddresses)),
+            result => matches!(result, Some(Ok(()))),
+        };
+        world.check(is_right && searches <= allowed, || {
             format!("from {origin:?}, the commands search too often or fail: {commands:?}, {result:?}")
         });
         allowed = allowed.saturating_sub(searches);

@@ -137,9 +137,9 @@ async fn export(world: &World, period: Option<[u64; 2]>) {
     let has_archive = state.nodes.iter().any(|node| node.first_block == 1 && !node.is_old);
     match result {
         Ok(statement) => {
-            let lacks = statement.lacks();
-            state.check(lacks.is_empty() || !has_archive, || format!("an archive was there, but {lacks:?}"));
-            // An old node lists no slashings. The export then warns that its balances may be wrong, so skip them.
+            let whole = statement.ensure_whole();
+            state.check(whole.is_ok() || !has_archive, || format!("an archive was there, but {whole:?}"));
+            // An old node lists no slashings. The export then fails, since its balances may be wrong.
             if !statement.lacks_slashings
                 && let Some(tip) = statement.listing.tip
             {
@@ -158,7 +158,7 @@ fn worth(ledger: &Ledger, height: u64) -> u64 {
 
 /// Compares an exported statement with the ledger, newest block first, up to the first row without amount or balance.
 fn check_rows(state: &mut State, statement: &Statement, heights: std::ops::Range<u64>) {
-    // The export has warned of the figures up to this block.
+    // The export fails for the figures up to this block.
     let doubtful = statement.doubtful_fee.map(|txid| state.ledger.find(txid).unwrap().height);
     for height in heights.rev().filter(|height| Some(*height) > doubtful) {
         let mut balance = i128::from(worth(&state.ledger, height));

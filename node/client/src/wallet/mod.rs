@@ -8,7 +8,6 @@ mod amount;
 mod build;
 mod coins;
 mod draft;
-mod payees;
 mod phrase;
 mod request;
 mod sign;
@@ -20,7 +19,6 @@ pub use amount::{AmountError, format_time, parse_amount, read_amount};
 pub use build::{BuildError, Payment, Plan, bond, pay, withdraw};
 pub use coins::{Coin, Selection, SelectionError};
 pub use draft::Draft;
-pub use payees::{PAYEES_MAX, PayeeList, PayeesError, parse_payees, read_payees};
 pub use phrase::{COIN_TYPE_MAINNET, COIN_TYPE_TEST, Phrase, PhraseError, path_text};
 pub use request::{PaymentRequest, RequestError};
 pub use sign::{FEE_MAX, Fees, fee_limit};
@@ -40,6 +38,8 @@ mod keyfile;
 #[cfg(not(target_family = "wasm"))]
 mod keystore;
 #[cfg(not(target_family = "wasm"))]
+mod payees;
+#[cfg(not(target_family = "wasm"))]
 mod private_file;
 #[cfg(not(target_family = "wasm"))]
 mod public_key;
@@ -52,7 +52,7 @@ pub use keyfile::{create_key, read_key};
 #[cfg(not(target_family = "wasm"))]
 pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use payees::{Columns, read_list};
+pub(crate) use payees::{Columns, PAYEES_MAX, PayeeList, PayeesError, read_list};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use private_file::link_target;
 #[cfg(not(target_family = "wasm"))]

@@ -19,6 +19,7 @@ use crate::chain::TRUST_FILE;
 use crate::host::{News, Stopwatch, Task};
 use crate::networks::is_disposable;
 use crate::safeguard::{Safeguard, is_removed};
+use crate::search::shown_from;
 use crate::{Chain, Client, Error, Trust};
 use delivery::Delivery;
 use futures::FutureExt;
@@ -110,7 +111,7 @@ pub struct Watcher {
     pub client: Client,
     /// The expected network. By default it is remembered beside the progress file.
     pub trust: Trust,
-    /// Height of the first block to report if the progress file is new. The default is the next.
+    /// Height of the first block to report if the progress file is new. The default is the oldest that a node has.
     pub from: Option<u64>,
     /// Height of a checkpoint at which receipts begin.
     pub checkpoint: Option<u64>,
@@ -237,22 +238,30 @@ impl Watcher {
                 // The caller's own trust file may serve others too.
                 let has_run = self.trust.file.is_none() && trust.remembered(host).await?.is_some();
                 let chain = self.caught_up(trust, address, note).await?;
-                if has_run {
-                    note(&format!(
-                        "warning: {file} is missing, although a watcher has run here, so payments up to block {} are \
-                         skipped. To get them, stop, delete the new {file}, and start with --from HEIGHT, the block of \
-                         the last payment that was booked",
-                        chain.network().blocks,
-                        file = self.progress.display()
-                    ));
-                }
-                let mut progress = Progress::new(files, address, chain.network().blocks + 1, self.is_wallet);
+                let mut progress =
+                    Progress::new(files, address, self.oldest_block(&chain, has_run).await?, self.is_wallet);
                 progress.genesis = Some(chain.network().genesis_hash);
                 progress
             }
         };
         progress.save(host).await?;
         Ok(progress)
+    }
+
+    /// Returns the oldest block that a node has. A new progress file may replace a lost one, so a later start could skip
+    /// payments. Fails if there are signs of earlier ones: an earlier watcher, or money that the blocks do not explain.
+    async fn oldest_block(&self, chain: &Chain, has_run: bool) -> Result<u64, Error> {
+        let view = self.client.prefer(self.client.view().await?, &|view| view.info.first_block.0 <= 1).await;
+        // An invented height must not skip later blocks too.
+        let first = shown_from(view.info.first_block.0).min(chain.network().blocks.saturating_add(1));
+        // A wallet is not asked for old money, which may be its own change.
+        if first > 1 && (has_run || !self.is_wallet && chain.had_money(&self.addresses.owners().await?, first).await?) {
+            return Err(Error::Limit(format!(
+                "the watcher has no progress, and would miss the payments below block {first}, which the node lacks; \
+                 add an archive node, or skip them with `--from {first}`"
+            )));
+        }
+        Ok(first)
     }
 
     /// Returns the error for the progress of another network, whose heights would skip payments.
@@ -313,7 +322,7 @@ impl Watcher {
         progress.save(chain.host()).await
     }
 
-    /// Warns of a first block that lies in the future, such as a date that was taken for a height. Such progress has
+    /// Refuses a first block that lies in the future, such as a date that was taken for a height. Such progress has
     /// reported nothing, so a corrected [`from`](Self::from) replaces it.
     async fn check_start(
         &self,
@@ -332,22 +341,20 @@ impl Watcher {
         let next = view.info.blocks.0.saturating_add(1);
         // Progress that was made at another node can be ahead by the lag that still counts as healthy.
         let lag_max = chain.tip_age_ms_max() / chain.genesis().params.block_interval_ms.max(1);
-        let is_unreached = progress.from > next.saturating_add(lag_max);
-        if let Some(from) = self.from.filter(|from| is_unreached && *from < progress.from) {
-            note(&format!("block {} does not exist yet, so --from {from} applies after all", progress.from));
-            *progress = progress.start_over(from);
-            progress.genesis = Some(chain.network().genesis_hash);
-            progress.save(chain.host()).await?;
+        if progress.from <= next.saturating_add(lag_max) {
+            return Ok(());
         }
-        if progress.from > next && (is_unreached || self.from == Some(progress.from)) {
-            note(&format!(
-                "warning: the next block is {next}, so all payments until block {} are skipped. --from takes a height, \
-                 not a date; to correct it, stop, delete {}, and start again",
-                progress.from,
-                self.progress.display()
-            ));
-        }
-        Ok(())
+        let Some(from) = self.from.filter(|from| *from <= next.saturating_add(lag_max)) else {
+            return Err(Error::input(format!(
+                "all payments until block {} would be skipped, since the next block is {next}; start again with the \
+                 height of the first block to report, such as `--from 1`",
+                progress.from
+            )));
+        };
+        note(&format!("block {} does not exist yet, so --from {from} applies after all", progress.from));
+        *progress = progress.start_over(from);
+        progress.genesis = Some(chain.network().genesis_hash);
+        progress.save(chain.host()).await
     }
 
     /// Reports payments until a node fails.

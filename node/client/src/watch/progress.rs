@@ -85,11 +85,7 @@ impl Progress {
     ) -> Result<Option<Self>, Error> {
         let path = &files.head;
         let Some(text) = host.read(path.clone()).await? else { return Ok(None) };
-        let unfit = |why: &str| {
-            let advice =
-                "name another file with --progress, and its first block with --from, or earlier payments are skipped";
-            Error::input(format!("{} {why}; {advice}", path.display()))
-        };
+        let unfit = |why: &str| Error::input(format!("{} {why}; name another file with --progress", path.display()));
         let mut progress: Self =
             json::parse(&text).ok_or_else(|| unfit("does not hold the progress of `time-cli watch`"))?;
         if progress.address != address || progress.wallet.is_some() != is_wallet {

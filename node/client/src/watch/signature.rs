@@ -21,6 +21,12 @@ pub(super) fn read(path: &std::path::Path) -> Result<Secret, crate::Error> {
     })
 }
 
+/// Returns the text of a random secret.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn new_secret() -> Zeroizing<String> {
+    format!("whsec_{}\n", BASE64_STANDARD.encode(rand::random::<[u8; 32]>())).into()
+}
+
 /// Decodes a secret in base64, with or without the usual prefix `whsec_`. White space is ignored.
 pub(crate) fn decode(text: &str) -> Option<Secret> {
     // The full capacity keeps the string from growing, which would leave a copy in memory.

@@ -17,7 +17,7 @@ use crate::wallet::read_key;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_client::cli::agrees;
+use timecoin_client::cli::confirm;
 use timecoin_protocol::engine::Cause;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::genesis_state;
@@ -121,7 +121,7 @@ impl HistoryCommand {
                 check(&config, Candidate::Vouched(at.key), &at.current().path, output)?;
                 if let Some(warning) = fork_warning(&config, at.key) {
                     output.warn(&warning);
-                    if !agrees("Is it certain that the network has no further blocks?") {
+                    if !confirm("Is it certain that the network has no further blocks?") {
                         return Err(Misuse::Other("no history was created; restore the blocks first").into());
                     }
                 }

@@ -40,10 +40,10 @@ fn a_node_that_is_cut_off_says_so_and_wallets_ask_the_next() {
     assert!(site.output(&format!("{both} status '{link}'")).starts_with("paid: 2 of 2"));
     assert!(!site.ran.err.contains("cut off"), "{}", site.ran.err);
     site.until("cat booked", |booked| booked.contains(&txid));
-    for command in ["balance", "--json balance", "--json history"] {
-        site.run(&format!("{alone} {command}"));
-        assert!(site.ran.err.contains("may not know later payments"), "{command}: {}", site.ran.err);
-    }
+    site.run(&format!("{alone} balance"));
+    assert!(site.ran.err.contains("may not know later payments"), "{}", site.ran.err);
+    assert!(site.output(&format!("{alone} --json balance")).contains("\"current\":false"));
+    site.refused(&format!("{alone} --json history"), 1, &["the answer is unknown", "cut off"]);
     assert_eq!(site.ask("cut", "getblockchaininfo")["initialblockdownload"], true, "for wallets of earlier releases");
     assert!(page().contains(NOTICE));
     for call in [&balance, &format!("getaddresshistory {PAYEE}"), "getblockchaininfo"] {

@@ -1,9 +1,11 @@
 //! Requests, refunds and the export.
 
+use crate::remedies::site::command_in;
+use crate::shop::books::next_second;
 use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by};
 use serde_json::json;
 use std::time::UNIX_EPOCH;
-use timecoin_harness::{Process, run, until};
+use timecoin_harness::{run, until};
 
 #[test]
 fn a_request_shows_each_of_its_states() {
@@ -19,7 +21,7 @@ fn a_request_shows_each_of_its_states() {
         if amount != "0.5" {
             net.await_empty_pool();
         }
-        let line = status(&format!("{link} --wait {}", if amount == "0.5" { 60 } else { 0 }));
+        let line = status(&format!("{link} {}", if amount == "0.5" { "--wait 60" } else { "" }));
         assert!(line.starts_with(state), "{line}");
     }
     let old =
@@ -27,10 +29,15 @@ fn a_request_shows_each_of_its_states() {
     assert!(status(&old).starts_with("expired"));
     net.cli(&format!("{} pay {old}", by(ANN))).fails_with("expired");
     net.send(ANN, &shop, "2 --memo b");
-    assert!(status(&format!("{old} --wait 60")).starts_with("late"));
+    assert!(net.cli(&format!("status {old} --wait 60")).out.starts_with("late"));
     let unpaid = net.cli(&format!("request {shop} --amount 2 --reference c --expires 1h")).first_line();
-    let codes = [&link, &old, &unpaid].map(|link| net.cli(&format!("status {link} --exit-code")).code);
-    assert_eq!(codes, [0, 6, 6]);
+    let underpaid = unpaid.replace("checksum", "x").replace("reference=c", "reference=d");
+    net.send(ANN, &shop, "0.001 --memo d");
+    // Regression test: `status --wait && deliver` delivered for nothing.
+    for flag in ["--exit-code", "--wait 1"] {
+        let codes = [&link, &old, &unpaid, &underpaid].map(|link| net.cli(&format!("status {link} {flag}")).code);
+        assert_eq!(codes, [0, 6, 6, 6]);
+    }
     net.cli(&format!("status timecoin:{shop}?amount=2")).fails_with("no reference");
 }
 
@@ -42,7 +49,7 @@ fn a_request_stays_open_while_a_payment_can_still_be_in_time() {
     let link =
         format!("timecoin:{shop}?amount=2&reference=a&time={}&exp=60", UNIX_EPOCH.elapsed().unwrap().as_secs() - 61);
     assert!(net.cli(&format!("status {link}")).first_line().starts_with("open"));
-    assert!(net.cli(&format!("status {link} --wait 60")).first_line().starts_with("expired"));
+    assert!(net.cli(&format!("status {link} --wait 60")).out.starts_with("expired"));
     net.send(ANN, &shop, "2 --memo a");
     assert!(net.cli(&format!("status {link}")).first_line().starts_with("late"));
 }
@@ -170,18 +177,35 @@ fn bonds_stay_in_the_exported_balance_and_rewards_add_to_it() {
     assert_eq!(net.cli(&format!("--json history {payout}")).json(), json!([]));
 }
 
+/// Regression test: it replaced any file, also a keystore.
 #[test]
-fn a_node_without_old_blocks_serves_payments_and_an_export_that_says_so() {
+fn a_receipt_replaces_no_file_of_another_kind() {
+    let net = Net::new();
+    let txid = net.send(ANN, &net.address(SHOP), "1");
+    net.cli(&format!("receipt {txid} --output passphrase")).fails_with("is not overwritten");
+    assert_eq!(std::fs::read_to_string(net.path("passphrase")).unwrap(), "correct horse\n");
+    assert!(net.cli(&format!("receipt {txid} --output /dev/stdout")).ok().out.starts_with("timereceipt1"));
+}
+
+/// Regression test: an export lacked the older payments, and succeeded.
+#[test]
+fn a_node_without_old_blocks_exports_only_the_period_that_it_has() {
     let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
     let shop = net.address(SHOP);
     net.send(ANN, &shop, "5");
     let (_late, _port, there) = net.join_late();
-    let there = format!("--json {there}");
-    let mut watcher = Process::start(&mut net.command(&format!("{there} watch {shop} --progress p --exec true")));
-    until("the watcher has started", || net.path("p").exists());
-    net.send(ANN, &shop, &format!("2 {there}"));
-    assert!(watcher.line().unwrap().contains("\"amount\":200000000"));
-    let export = net.cli(&format!("{there} history {shop}"));
-    assert!(export.err.contains("archive node"), "{}", export.err);
-    assert_eq!((export.json().as_array().unwrap().len(), &export.json()[0]["balance"]), (1, &json!(7 * TIME)));
+    next_second();
+    let txid = net.send(ANN, &shop, &format!("2 {there}"));
+    let history = |form: &str| net.cli(&format!("{there} history {shop} {form}"));
+    for form in ["--csv", "--json", "--csv --limit 2"] {
+        let export = history(form);
+        assert_eq!(export.out, "");
+        export.fails_with("add an archive node");
+    }
+    until("the newest payment", || history("--json --limit 1").out.contains(&txid));
+    let table = history("");
+    assert!(table.code == 1 && table.out.contains(&txid), "{}", table.out);
+    let period = format!("--json {}", command_in(&table.err, "--since"));
+    until("the payment's block", || history(&period).ok().json()["closing_balance"] == 7 * TIME);
+    assert_eq!(history(&period).json()["opening_balance"], 5 * TIME);
 }

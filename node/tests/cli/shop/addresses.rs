@@ -1,12 +1,12 @@
 //! Wallets with many addresses: a restored one misses no deposit, and work follows the task.
 
-use crate::shop::net::{Net, RICH, SHOP, TIME, by};
+use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::proxy::{forward, liar, respond, serve, unknown_method};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use timecoin_harness::{Port, Process, command, heavy, run, until};
+use timecoin_harness::{Process, command, heavy, run, until};
 
 /// Returns a node that counts the addresses which it is asked about, and the count.
 fn counting(net: &Net) -> (String, Arc<AtomicUsize>) {
@@ -86,22 +86,27 @@ fn a_wallet_that_is_restored_at_a_young_node_finds_deposits_to_emptied_addresses
     );
 }
 
+/// Regression test: without its passphrase, it covered only its first addresses.
 #[test]
-fn a_restored_keystore_that_knows_few_addresses_says_so() {
+fn a_restored_keystore_that_knows_few_addresses_needs_its_passphrase_once() {
     let _permit = heavy();
     let net = Net::new();
-    let addresses = shop(&net, 1);
-    net.send(RICH, &addresses[0], "1");
-    let closed = Port::reserve();
-    let watch =
-        || net.cli(&format!("--keystore shop --rpc http://{} watch --progress p --exec true", closed.address())).err;
-    // The counters of version 0.5.0, in the wallet's first state directory and in a later one.
-    for (counter, is_warned) in [("\n1;\n2;", false), ("\n2;", true)] {
-        std::fs::write(state_file(&net, "shop", "used"), counter).unwrap();
-        assert_eq!(watch().contains("balance --search"), is_warned);
+    shop(&net, 1);
+    std::fs::copy(net.path("shop"), net.path("backup")).unwrap();
+    let far = net.cli("--keystore shop address new --count 300").ok().out;
+    let txid = net.send(RICH, far.lines().last().unwrap(), "1");
+    let locked = |line: &str| {
+        let mut command = net.command(&format!("--keystore backup {line}"));
+        command.env_remove("TIME_CLI_PASSPHRASE_FILE");
+        command
+    };
+    let watch = "watch --progress p --exec true";
+    for line in ["balance", "history --csv", watch] {
+        run(&mut locked(line)).fails_with("--passphrase-file");
     }
-    net.cli("--keystore shop balance --search").ok();
-    assert!(!watch().contains("balance --search"));
+    run(&mut locked("balance --passphrase-file passphrase")).ok();
+    assert_eq!(run(&mut locked("--json balance")).json()["spendable"], TIME);
+    assert_eq!(Process::start(&mut locked(watch)).line(), Some(format!("{txid} reported")));
 }
 
 /// Regression test: each payment and each poll named all addresses, so a public endpoint made them wait.
@@ -223,7 +228,7 @@ fn the_cache_of_funded_addresses_ends_with_the_reset_of_a_testnet() {
 }
 
 #[test]
-fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_no_command() {
+fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_only_a_history_that_may_have_stake() {
     let net = Net::new();
     let addresses = shop(&net, 200);
     net.send(RICH, &addresses[200], "6000");
@@ -235,8 +240,12 @@ fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_no_command() {
             }
             respond(stream, 200, &forward(node, head, &request)?)
         });
-        for line in ["balance", "history --csv", "bond 1000 --validator-key net/node-1/validator.key"] {
-            net.cli(&format!("--rpc {gateway} --keystore shop {line}")).ok();
+        let cli = |line: &str| net.cli(&format!("--rpc {gateway} --keystore shop {line}"));
+        // Only a sum of the size of a bond can have been slashed.
+        cli(&format!("history --csv {}", net.address(ANN))).ok();
+        cli("history --csv").fails_with("does not list slashed stake");
+        for line in ["balance", "bond 1000 --validator-key net/node-1/validator.key"] {
+            cli(line).ok();
         }
     }
 }

@@ -98,11 +98,13 @@ fn a_node_without_old_blocks_exports_balances_while_payments_arrive() {
     customers.buy(3);
     let (_late, _port, there) = net.join_late();
     let line = format!("history {}", net.address(SHOP));
+    let known = format!("{line} {there} --since {}", next_second());
     for _ in 0..4 {
-        added_up(&json!(3 * PRICE), &customers.buy_during(20, &format!("{line} {there}")));
+        let books = customers.buy_during(20, &known);
+        assert_eq!(added_up(&json!(3 * PRICE), &books["transactions"]), books["closing_balance"]);
     }
-    let export = || net.cli(&format!("--json {line} {there}")).ok().json();
-    until("all are exported", || export()[0]["balance"] == customers.paid.len() as u64 * PRICE);
+    let export = || net.cli(&format!("--json {known}")).ok().json();
+    until("all are exported", || export()["transactions"][0]["balance"] == customers.paid.len() as u64 * PRICE);
     let period = format!("{line} {there} --since 2020");
     net.cli(&period).fails_with("lacks the blocks below");
     net.cli(&format!("{period} --rpc {} --cookie {}", net.url(), net.cookie().display())).ok();
@@ -131,7 +133,7 @@ fn every_history_turns_to_a_node_that_has_all_of_it() {
         let line = format!("history {shop} {form} {pruned} --cookie {} --rpc", net.cookie().display());
         let whole = net.cli(&format!("{line} {}", net.url())).ok();
         assert!(whole.out.contains(&txid) && !whole.err.contains("lacks"), "{}{}", whole.out, whole.err);
-        assert!(net.cli(&format!("{line} http://{}", closed.address())).ok().err.contains("lacks blocks below"));
+        net.cli(&format!("{line} http://{}", closed.address())).fails_with("lacks the blocks below");
     }
     let nodes =
         [(format!("http://{}", port.address()), net.path("net/node-2/data/rpc.cookie")), (net.url(), net.cookie())];

@@ -111,6 +111,7 @@ fn a_payment_whose_fee_is_too_low_says_so_and_is_final_once_there_is_room() {
     let mut load = Order::many([(owner(60), Amount(TIME)); 250]);
     load.max_fee = Some(Amount(100 * TIME));
     load.fee_rate = Some(1_024);
+    load.again = true;
     let line = format!("{} send {} 1 --id a", by(ANN), net.address(SHOP));
     until("a nearly full pool", || {
         block_on(rich.pay(&load)).unwrap();

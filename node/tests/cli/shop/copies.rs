@@ -135,7 +135,7 @@ fn a_restored_wallet_hands_out_no_address_that_was_paid() {
     let new = net.cli("address new").ok();
     assert!(!given.contains(&new.out) && new.err.contains("a copy of this wallet"), "{}", new.err);
     let closed = timecoin_harness::Port::reserve();
-    assert!(net.cli(&format!("--rpc http://{} address new", closed.address())).ok().err.contains("may have been used"));
+    assert!(net.cli(&format!("--rpc http://{} address new", closed.address())).ok().err.contains("may have used"));
 }
 
 #[test]
@@ -226,7 +226,10 @@ fn an_export_is_extended_in_place() {
     hot(&net, "address new").fails_with("wallet export FILE");
     net.cli("wallet export public --keys 5").ok();
     assert!(!given.contains(&hot(&net, "address new").first_line()));
-    assert!(net.cli("address new --count 5").ok().err.contains("sees only the first 5"));
+    let refused = net.cli("address new --count 5");
+    assert_eq!((refused.code, net.cli("wallet addresses").out.lines().count()), (2, 1));
+    net.cli(&command_in(&refused.err, "time-cli").replace("time-cli", "").replace("FILE", "public")).ok();
+    net.cli("address new --count 5").ok();
     assert!(net.cli("wallet export other").ok().err.contains("may repeat addresses"));
     net.cli("--keystore stranger wallet create --network devnet").ok();
     net.cli("--keystore stranger wallet export public").fails_with("not overwritten");
@@ -241,7 +244,7 @@ fn all_money_is_found_and_many_coins_are_merged_as_advised() {
     assert_eq!(hot(&net, "--json balance").json()["spendable"], 0);
 
     std::fs::write(net.path("list"), format!("{},1\n", hot(&net, "address").first_line()).repeat(250)).unwrap();
-    (0..3).for_each(|_| drop(net.cli(&format!("{} send-many list --yes", by(RICH))).ok()));
+    (0..3).for_each(|_| drop(net.cli(&format!("{} send-many list --yes --again", by(RICH))).ok()));
     let mut merges = 0;
     until("a draft", || {
         let drafted = hot(&net, &format!("send {shop} 600 --unsigned pay"));
@@ -257,12 +260,20 @@ fn all_money_is_found_and_many_coins_are_merged_as_advised() {
     assert_eq!(merges, 1);
 }
 
+/// Regression test: the refund of one order sent another customer's deposit back too.
 #[test]
-fn a_refund_names_the_deposits_that_it_returns_together() {
+fn a_refund_of_a_transaction_with_several_deposits_needs_its_amount() {
     let net = backed_up();
     std::fs::write(net.path("list"), net.cli("address new --count 2").ok().out.replace('\n', ",3\n")).unwrap();
     let txid = net.cli(&format!("{} send-many list --yes", by(RICH))).first_line();
-    assert_eq!(net.cli(&format!("refund {txid}")).ok().err.matches("3 TIME to").count(), 2);
+    let before = net.money(&net.address(RICH));
+    for rest in ["", "--id a", "--rest"] {
+        let refused = net.cli(&format!("refund {txid} {rest}"));
+        assert_eq!(refused.err.matches("3 TIME to").count(), 2);
+        refused.fails_with("write the amount after the txid");
+    }
+    net.cli(&format!("refund {txid} 3 --id a")).ok();
+    assert_eq!(net.money(&net.address(RICH)), before + 3 * TIME);
 }
 
 #[cfg(target_os = "linux")]

@@ -100,7 +100,7 @@ fn no_payment_is_skipped_if_only_the_lists_come_from_a_node_that_lags() {
 }
 
 #[test]
-fn an_export_gets_past_a_dead_node_and_warns_of_a_stuck_one() {
+fn an_export_gets_past_a_dead_node_and_fails_at_a_stuck_one() {
     let net = Net::new();
     let txid = net.send(ANN, &net.address(SHOP), "1");
     let stuck = liar(&net, |call, honest| {
@@ -117,8 +117,9 @@ fn an_export_gets_past_a_dead_node_and_warns_of_a_stuck_one() {
         _ => respond(stream, 502, &Value::Null),
     });
     for form in ["", "--csv"] {
-        let ran = net.cli(&format!("--rpc {url} history {} {form}", net.address(SHOP))).ok();
-        assert!(ran.out.contains(&txid) && ran.err.contains("may not know later payments"), "{}", ran.err);
+        let line = format!("--rpc {url} history {} {form}", net.address(SHOP));
+        net.cli(&line).fails_with("is behind the network");
+        assert!(net.cli(&format!("{line} --old-chain")).ok().out.contains(&txid));
     }
 }
 

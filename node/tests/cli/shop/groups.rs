@@ -181,6 +181,8 @@ fn before_rule_set_4_the_money_is_frozen_and_every_command_says_so() {
     let made = net.cli("wallet group main.json --network mainnet --need 2 11.pub 12.pub").ok().err;
     assert!(made.contains("2027-04-01") && made.contains("one lost key"), "{made}");
     assert!(team(&net, "balance").ok().err.contains("frozen"));
+    let balance = team(&net, "--json balance").json();
+    assert!(balance["spendable"] == 0 && balance["frozen"] == net.money(&address), "{balance}");
     for line in ["send PAYEE 1 --unsigned pay.json", "unbond --unsigned pay.json"] {
         team(&net, line).fails_with("rule set 4");
     }

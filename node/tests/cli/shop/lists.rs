@@ -1,5 +1,6 @@
 //! Lists that need several transactions: kills, offline signing, restored wallets, and `cancel`.
 
+use crate::remedies::site::command_in;
 use crate::shop::net::{Net, RICH, SHOP, TIME};
 use crate::shop::offline::{cold_wallet, hot};
 use crate::shop::proxy::{is_sending, liar, refusal};
@@ -163,8 +164,10 @@ fn a_column_of_memos_pays_the_requests_of_the_payees() {
         .map(|reference| net.cli(&format!("request {shop} --amount 2 --reference {reference}")).first_line());
     let list = format!("address,amount,Reference\n{shop},2.00,1001\n{shop},2.00,007\n{},3.00,\n", row(0).0);
     std::fs::write(net.path("wages.csv"), &list).unwrap();
-    let unconfirmed = net.cli("send-many wages.csv");
-    assert!(unconfirmed.err.contains("(\"Reference\") is not sent") && unconfirmed.err.contains("--memo-column 3"));
+    // Regression test: it paid without the references, and the requests stayed open.
+    let refused = net.cli(PAY);
+    assert!(refused.code == 2 && refused.err.contains("`--memo-column 3`"), "{}", refused.err);
+    assert_eq!(net.money(&shop), 0);
     net.cli(&format!("{PAY} --memo-column note")).fails_with("give --memo-column the number or title");
     assert!(net.cli(&format!("{PAY} --memo-column 3")).ok().out.contains("3 rows, 7 TIME in 3 transactions"));
     for link in links {
@@ -176,6 +179,29 @@ fn a_column_of_memos_pays_the_requests_of_the_payees() {
         std::fs::write(net.path("wages.csv"), [list.trim_end().as_bytes(), text].concat()).unwrap();
         net.cli("send-many wages.csv --yes --id other --memo-column reference").fails_with(message);
     }
+    std::fs::write(net.path("wages.csv"), &list).unwrap();
+    net.cli(&format!("send-many wages.csv --yes {}", command_in(&refused.err, "--memo-column"))).ok();
+    assert_eq!(net.cli("--json history --limit 1").json()[0]["memo"], "");
+}
+
+#[test]
+fn all_spoiled_and_overlong_memos_are_named_before_anything_is_paid() {
+    let net = with_list(0);
+    let pay = |memos: &[&str]| {
+        let rows = memos.iter().map(|memo| format!("{};1;{memo}\n", row(0).0));
+        std::fs::write(net.path("wages.csv"), format!("address;amount;memo\n{}", String::from_iter(rows))).unwrap();
+        net.cli(&format!("{PAY} --memo-column memo"))
+    };
+    let fine = ["#1001", "12E3", "#1 fan!"];
+    let wrong = ["1.23457E+15", "1,2E+11", "#N/A", "#NV", "#REF!", "#DIV/0!", "####", "Err:502", &"x".repeat(257)];
+    let refused = pay(&[&fine[..], &wrong].concat());
+    let lines = refused.err.lines().filter_map(|line| line.split_once("wages.csv, line ")?.1.split(':').next());
+    assert!(lines.eq((5..14).map(|line| line.to_string())), "{}", refused.err);
+    refused.fails_with("If it is meant, write '#N/A");
+    assert_eq!(net.money(&row(0).0), 0);
+    pay(&["'#N/A", "'1.23457E+15"]).ok();
+    let history = net.cli("--json history --limit 2").json();
+    assert_eq!([&history[1]["memo"], &history[0]["memo"]], ["#N/A", "1.23457E+15"]);
 }
 
 #[test]

@@ -165,8 +165,27 @@ fn the_rest_of_a_request_is_offered_and_other_payers_are_named() {
         net.cli(&format!("{} {line} {more}", by(payer))).fails_with("already paid");
     }
     assert_eq!(net.money(&shop), 2 * TIME);
-    // A link may be meant for many payers, so a script is only warned.
+    // Without a deadline, a link may be a printed code for many payers.
     assert!(net.cli(&format!("{} {line}", by(BOB))).ok().err.contains("2 of 2 TIME were paid before"));
+}
+
+/// Regression test: a script paid an order that somebody else had paid, and `send` one that the wallet had paid.
+#[test]
+fn a_request_for_one_order_is_paid_once_by_all_payers_together() {
+    let net = Net::new();
+    let shop = net.address(SHOP);
+    let link = net.cli(&format!("request {shop} --amount 2 --reference a --expires 1h")).first_line();
+    let pay = |payer, more: &str| net.cli(&format!("{} pay {link} {more}", by(payer)));
+    net.send(RICH, &shop, "0.5 --memo a");
+    pay(ANN, "").fails_with("--rest to pay the remaining 1.5 TIME");
+    pay(ANN, "--rest").ok();
+    pay(BOB, "--id b").fails_with("add --again");
+    assert_eq!(net.money(&shop), 2 * TIME);
+    pay(BOB, "--id b --again").ok();
+    let send = format!("{} send {shop} 2 --memo a", by(BOB));
+    net.cli(&send).fails_with("add --again");
+    assert_eq!(net.money(&shop), 4 * TIME);
+    net.cli(&format!("{send} --again")).ok();
 }
 
 #[test]
@@ -182,7 +201,19 @@ fn a_payroll_is_recognized_in_any_order_of_rows() {
     let retry = net.cli(&line("b.csv --amount-column wage")).ok();
     assert!(retry.err.contains(r#"amounts from column 3 ("Wage"); ignored: column 1 ("Id")"#), "{}", retry.err);
     assert_eq!([net.money(&one), net.money(&two)], [TIME, 2 * TIME]);
-    assert!(net.cli(&line("a.csv")).ok().err.contains("was paid before"));
+    // Regression test: it said that the list was paid before, and paid it again.
+    net.cli(&line("a.csv")).fails_with("add --again");
+    assert_eq!(net.money(&one), TIME);
+    for meant in ["--again", "--id february"] {
+        net.cli(&line(&format!("a.csv {meant}"))).ok();
+    }
+    assert_eq!(net.money(&one), 3 * TIME);
+
+    std::fs::write(net.path("c.csv"), format!("{one},5")).unwrap();
+    let runs =
+        [(); 2].map(|()| net.command(&line("c.csv"))).map(|mut command| std::thread::spawn(move || run(&mut command)));
+    assert_eq!(runs.map(|run| run.join().unwrap().code).iter().sum::<i32>(), 1);
+    assert_eq!(net.money(&one), 8 * TIME);
 }
 
 #[test]

@@ -1,41 +1,50 @@
-//! A watcher that will skip payments says so.
+//! A watcher skips no payment unless it is told to.
 
+use crate::remedies::site::command_in;
 use crate::shop::net::{ANN, Net, SHOP};
-use timecoin_harness::{Process, until};
+use timecoin_harness::{Process, command, run};
 
-/// Starts a watcher with the progress file `p`, and waits for a text in its log.
-fn watch(net: &Net, options: &str, expected: &str) -> Process {
-    let mut command = net.command(&format!("watch {} --progress p {options} --exec true", net.address(SHOP)));
-    let watcher = Process::start(command.stderr(std::fs::File::create(net.path("log")).unwrap()));
-    until(expected, || log(net).contains(expected));
-    watcher
+/// Returns the command of a watcher with the progress file `p`.
+fn line(address: &str, options: &str) -> String {
+    format!("watch {address} --progress p {options} --exec true")
 }
 
-fn log(net: &Net) -> String {
-    std::fs::read_to_string(net.path("log")).unwrap()
+#[track_caller]
+fn assert_reports_first(net: &Net, line: &str, txid: &str) {
+    assert_eq!(Process::start(&mut net.command(line)).line(), Some(format!("{txid} reported")));
 }
 
 #[test]
-fn a_first_block_in_the_future_is_named_and_can_be_corrected() {
+fn a_first_block_in_the_future_is_refused_and_can_be_corrected() {
     let net = Net::new();
-    let paid = net.send(ANN, &net.address(SHOP), "1");
-    for options in ["--from 20270101", ""] {
-        watch(&net, options, "all payments until block 20270101 are skipped");
+    let shop = net.address(SHOP);
+    let paid = net.send(ANN, &shop, "1");
+    let refused = net.cli(&line(&shop, "--from 20270101"));
+    net.cli(&line(&shop, "")).fails_with("all payments until block 20270101 would be skipped");
+    assert_reports_first(&net, &line(&shop, &command_in(&refused.err, "--from")), &paid);
+}
+
+/// Regression test: a new container skipped the payments that came while the watcher was down.
+#[test]
+fn a_watcher_without_its_progress_delivers_the_earlier_payments_or_refuses_to_start() {
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    let shop = net.address(SHOP);
+    let old = net.send(ANN, &shop, "1");
+    let (_young, _port, young) = net.join_late();
+    let lose = |files: &str| drop(run(command("rm").arg("-rf").args(files.split(' ')).current_dir(&net.home)).ok());
+    for lost in ["p", "p p.state"] {
+        assert_reports_first(&net, &line(&shop, ""), &old);
+        lose(lost);
+        net.cli(&line(&shop, &young)).fails_with("would miss the payments below block");
     }
-    assert_eq!(watch(&net, "--from 1", "applies after all").line(), Some(format!("{paid} reported")));
-    assert!(!log(&net).contains("skipped"));
-}
+    let both = format!("{young} --rpc {} --cookie {}", net.url(), net.cookie().display());
+    assert_reports_first(&net, &line(&shop, &both), &old);
 
-#[test]
-fn a_lost_progress_file_is_named_with_its_remedy() {
-    let net = Net::new();
-    watch(&net, "", "reporting payments");
-    assert!(!log(&net).contains("skipped"));
-    std::fs::remove_file(net.path("p")).unwrap();
-    let paid = net.send(ANN, &net.address(SHOP), "1");
-    net.await_empty_pool();
-    watch(&net, "", "reporting payments");
-    assert!(log(&net).contains("p is missing, although a watcher has run here"));
-    std::fs::remove_file(net.path("p")).unwrap();
-    assert_eq!(watch(&net, "--from 1", "reporting payments").line(), Some(format!("{paid} reported")));
+    lose("p");
+    let skip = command_in(&net.cli(&line(&shop, &young)).err, "--from");
+    let [to_shop, to_fresh] = [SHOP, 10].map(|payee| net.send(ANN, &net.address(payee), "1"));
+    assert_reports_first(&net, &line(&shop, &format!("{young} {skip}")), &to_shop);
+    // An address without older money needs no archive.
+    lose("p p.state");
+    assert_reports_first(&net, &line(&net.address(10), &young), &to_fresh);
 }

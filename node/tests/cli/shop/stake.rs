@@ -97,7 +97,7 @@ fn a_slashing_is_booked_in_its_block_and_its_period_never_changes() {
     assert!(entries[0]["fee"].as_u64() < Some(TIME / 1_000), "{entries}");
 
     let old = liar(&net, |call, honest| if call["method"] == "getslashedstake" { unknown_method() } else { honest() });
-    assert!(ann(&net, &format!("{period} --rpc {old}")).err.contains("does not list slashed stake"));
+    net.cli(&format!("{} {period} --rpc {old}", by(ANN))).fails_with("does not list slashed stake");
     let both = [old, net.url()].map(|url| format!("--rpc {url} --cookie {}", net.cookie().display())).join(" ");
     assert_eq!(ann(&net, &format!("{period} {both}")).json(), books);
 }
@@ -121,11 +121,9 @@ fn a_bond_that_is_withdrawn_to_a_shop_gets_a_notice_and_can_still_be_slashed() {
     release(&net, SHOP);
     assert_eq!(kinds(&export(&net, ANN, 300)), ["income", "bond", "withdrawal-to-other"]);
     assert_eq!(kinds(&export(&net, SHOP, 0)), ["withdrawal-from-other", "income", "slashing", "payment"]);
-    until("the pruned node admits its doubt", || {
-        net.cli(&format!("history {shop} {pruned}")).ok().err.contains("that loss is in its fee")
-    });
-    let ran = net.cli(&format!("--json history {shop} {pruned} --since {start} --until {}", next_second())).ok();
-    let books = ran.json();
-    assert!(ran.err.contains("earlier balances are too high") && books["closing_balance"] == 0, "{books}");
+    let period = format!("--json history {shop} --since {start} --until {}", next_second());
+    net.cli(&format!("{period} {pruned}")).fails_with("may have spent slashed stake");
+    let books = net.cli(&period).ok().json();
+    assert_eq!(books["closing_balance"], 0);
     assert_eq!(added_up(&books["opening_balance"], &books["transactions"]), 0);
 }

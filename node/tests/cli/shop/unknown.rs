@@ -79,6 +79,9 @@ fn a_node_that_lags_gives_no_negative_answer() {
             .err
             .contains("may not know later payments")
     );
+    for (url, is_current) in [(lagging, false), (net.url(), true)] {
+        assert_eq!(net.cli(&format!("--json --rpc {url} balance {}", net.address(ANN))).json()["current"], is_current);
+    }
 }
 
 #[test]

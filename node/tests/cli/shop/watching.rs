@@ -94,7 +94,9 @@ fn one_watcher_follows_a_wallet_and_the_addresses_that_it_gets_meanwhile() {
     net.cli("wallet export public.json").ok();
     for (keystore, count) in [("", 250), ("--keystore public.json", 600)] {
         let _ = std::fs::remove_file(net.path("p"));
-        let mut watcher = Process::start(&mut net.command(&format!("{keystore} watch --progress p --exec true")));
+        let from = net.call("getblockcount", json!([])).as_u64().unwrap() + 1;
+        let line = format!("{keystore} watch --progress p --from {from} --exec true");
+        let mut watcher = Process::start(&mut net.command(&line));
         until("the watcher has started", || net.path("p").exists());
         expect(&mut watcher, &net.send(ANN, &first, "2"));
         // Regression test: a watch-only wallet missed the addresses that the keystore handed out.
@@ -107,6 +109,25 @@ fn one_watcher_follows_a_wallet_and_the_addresses_that_it_gets_meanwhile() {
         net.await_empty_pool();
     }
     net.cli(&format!("watch {first} --progress p --exec true")).fails_with("belongs to the wallet");
+}
+
+/// Regression test: without `--secret-file`, a shop could not tell its webhooks from anybody's request.
+#[test]
+fn a_webhook_is_signed_by_default_with_a_lasting_secret() {
+    let (net, signed) = (Net::new(), Arc::new(AtomicU64::new(0)));
+    let (shop, counter) = (net.address(SHOP), Arc::clone(&signed));
+    let url = serve(move |stream, head, _| {
+        counter.fetch_add(head.contains("webhook-signature: v1,").into(), SeqCst);
+        respond(stream, 200, &json!({}))
+    });
+    let txid = net.send(ANN, &shop, "1");
+    let secrets = [(); 2].map(|()| {
+        let _ = std::fs::remove_file(net.path("p"));
+        expect(&mut watch(&net, &shop, &format!("--webhook {url}")), &txid);
+        assert!(read_to_string(net.path("log")).unwrap().contains("p.state/webhook.secret"));
+        read_to_string(net.path("p.state/webhook.secret")).unwrap()
+    });
+    assert_eq!((signed.load(SeqCst), &secrets[0]), (2, &secrets[1]));
 }
 
 #[test]

@@ -193,12 +193,16 @@ export async function home(app) {
         advice,
         total === 0n && settings.faucet && el("a", { className: "button", href: settings.faucet }, "Get test money"),
       );
+      const net = payments.reduce((sum, { final, amount, fee }) => final ? sum + (amount ?? 0n) - fee : sum, 0n);
+      // A node that lacks old blocks lists only the later payments, which then do not add up to the balance.
+      const isShort = payments.length < limit && net < total;
       fill(
         list,
         el("h2", {}, "History"),
         payments.length > 0
           ? el("ul", "entries", ...payments.map((payment) => row(app, payment, labels.get(payment.txid))))
-          : el("p", "soft", "No payments yet."),
+          : !isShort && el("p", "soft", "No payments yet."),
+        isShort && el("p", "soft", "This node does not list all of your payments."),
         payments.length === limit && button("Show more", () => app.replace({ view: "home", limit: limit + ENTRIES })),
       );
       // Payments that are under way change without the balance.

@@ -68,13 +68,6 @@ impl View {
         Ok(Self { url: url.to_owned(), info })
     }
 
-    /// Names the old blocks that the node lacks, if there are any.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn missing_blocks(&self) -> Option<String> {
-        let below = self.info.first_block.0;
-        (below > 1).then(|| crate::error::missing(below, self.info.gaps.last()))
-    }
-
     /// Returns the error for an answer that needs later blocks.
     pub(crate) fn behind(&self) -> Error {
         Error::Behind { url: self.url.clone(), height: self.info.blocks.0, time_ms: self.info.time_ms }

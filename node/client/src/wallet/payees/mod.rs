@@ -16,29 +16,36 @@ mod words;
 
 use super::{BuildError, read_address};
 use column::AmountColumn;
-use number::{DECIMAL_MARKS, is_number, read_amount, with_mark};
+use number::{DECIMAL_MARKS, is_number, may_be_amount, read_amount, with_mark};
 use table::{Row, Table, is_address};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{DUST_UNITS, OUTPUTS_MAX};
 
 /// Maximum number of payees of one payment. One more output is for the change.
-pub const PAYEES_MAX: usize = OUTPUTS_MAX - 1;
+pub(crate) const PAYEES_MAX: usize = OUTPUTS_MAX - 1;
+/// Maximum number of wrong rows whose defects are named.
+const DEFECTS_MAX: usize = 20;
 
 /// A defect in a list of payees.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
-pub struct PayeesError {
+pub(crate) struct PayeesError {
     /// Line number, from 1.
     pub line: usize,
     /// The defect and its remedy.
     pub reason: String,
 }
 
+impl From<PayeesError> for Vec<PayeesError> {
+    fn from(defect: PayeesError) -> Self {
+        vec![defect]
+    }
+}
+
 /// The payments in a list, and the columns that were used and ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct PayeeList {
+pub(crate) struct PayeeList {
     /// The payees and their amounts, in the order of the list.
     pub payees: Vec<(Owner, Amount)>,
     /// The column of the amounts, for people: `column 3 ("Wage")`, or `column 3` without a title.
@@ -56,14 +63,8 @@ pub struct PayeeList {
 pub(crate) struct Columns<'a> {
     pub(crate) amount: Option<&'a str>,
     pub(crate) memo: Option<&'a str>,
-}
-
-/// Returns the payees of a list, as [`read_payees`] does if no column is named.
-///
-/// # Errors
-/// A row is wrong, or the list is ambiguous.
-pub fn parse_payees(text: &str, network: NetworkKind) -> Result<Vec<(Owner, Amount)>, PayeesError> {
-    read_payees(text, network, None).map(|list| list.payees)
+    /// Returns the memo that a cell stands for, or its defect. The cell of a row without one is empty.
+    pub(crate) read_memo: &'a dyn Fn(&str) -> Result<String, String>,
 }
 
 /// Reads a list with one address and one amount in TIME per row.
@@ -71,25 +72,18 @@ pub fn parse_payees(text: &str, network: NetworkKind) -> Result<Vec<(Owner, Amou
 /// Cells are separated by tabs, semicolons, bars, commas or spaces. Titles, notes, empty rows and
 /// other columns are allowed. A row "Total" must match the sum.
 ///
-/// `amount_column` is a title in any case, or a number from 1. It states that the column holds
-/// amounts in TIME, whatever the titles and the other columns suggest.
+/// A column is named by its title in any case, or by its number from 1. Naming the amounts states that they are in
+/// TIME, whatever the titles and the other columns suggest.
 ///
 /// # Errors
-/// A row is wrong or ambiguous. Without `amount_column` also: several columns could hold the
-/// amounts, a title says that its numbers are no amounts, or the list points to another currency.
-pub fn read_payees(text: &str, network: NetworkKind, amount_column: Option<&str>) -> Result<PayeeList, PayeesError> {
-    let list = read_list(text, network, Columns { amount: amount_column, memo: None }, PAYEES_MAX)?;
-    // Programs compare lists, which must not differ by what they cannot see.
-    Ok(PayeeList { memos: Vec::new(), ignored_memos: None, ..list })
-}
-
-/// Reads a list as [`read_payees`] does, with up to `payees_max` rows and their memos.
+/// The first rows that are wrong or ambiguous. Unless the amounts are named also: several columns could hold them, a
+/// title says that its numbers are no amounts, or the list points to another currency.
 pub(crate) fn read_list(
     text: &str,
     network: NetworkKind,
     columns: Columns<'_>,
     payees_max: usize,
-) -> Result<PayeeList, PayeesError> {
+) -> Result<PayeeList, Vec<PayeesError>> {
     let mut table = Table::read(text, payees_max)?;
     let mut memo_cells = columns.memo.map(|name| memos::take(&mut table, name)).transpose()?.unwrap_or_default();
     let amounts = match columns.amount {
@@ -98,13 +92,12 @@ pub(crate) fn read_list(
     };
     let column = amounts.index;
     // The decimal marks that fit every amount. Two that fit must agree on each value.
-    let fits = |mark: &char| table.cells(column).all(|cell| with_mark(cell, *mark).is_some());
+    let fits = |mark: &char| table.cells(column).all(|cell| with_mark(cell, *mark).is_some() || !may_be_amount(cell));
     let marks: Vec<char> = DECIMAL_MARKS.into_iter().filter(fits).collect();
     let amount_of = |row: &Row| read_amount(row.cell(column), &marks).map_err(|reason| row.error(reason));
 
-    let mut payees: Vec<(Owner, Amount)> = Vec::new();
-    let mut memos = Vec::new();
-    for row in table.rows.iter().filter(|row| row.may_pay(column)) {
+    // Returns the payment of a row, or `None` for a total. `above` is the sum that this must have, if that is known.
+    let mut read_row = |row: &Row, above: Option<u128>| {
         if row.cells.iter().any(|cell| cell.contains('\n') && cell.to_lowercase().contains("time1")) {
             return Err(row.error("a quotation mark is not closed, and hides the rows below"));
         }
@@ -114,10 +107,11 @@ pub(crate) fn read_list(
         let address = match row.columns(is_address)[..] {
             [address] => row.cell(address),
             [] if row.cells.iter().any(|cell| words::has_word(cell, "total sum")) => {
-                if Some(amount_of(row)?) != Amount::checked_sum(payees.iter().map(|(_, amount)| *amount)) {
+                let total = amount_of(row)?.units();
+                if above.is_some_and(|above| above != total.into()) {
                     return Err(row.error("the total is not the sum of the rows above"));
                 }
-                continue;
+                return Ok(None);
             }
             _ => return Err(row.error("expected exactly one TimeCoin address, in a cell of its own")),
         };
@@ -125,13 +119,36 @@ pub(crate) fn read_list(
         if found != network {
             return Err(row.error(AddressError::Network { found, expected: network }));
         }
+        let cell = memo_cells.remove(&row.line).transpose()?.unwrap_or_default();
         amounts.check_row(&table, row)?;
         let amount = amount_of(row)?;
         if amount.units() < DUST_UNITS {
             return Err(row.error(BuildError::Dust(amount)));
         }
-        payees.push((owner, amount));
-        memos.push((row.line, memo_cells.remove(&row.line).unwrap_or_default()));
+        Ok(Some((owner, amount, (columns.read_memo)(&cell).map_err(|reason| row.error(reason))?)))
+    };
+
+    let mut payees = Vec::new();
+    let mut memos = Vec::new();
+    let mut sum = 0;
+    let mut defects = Vec::new();
+    for row in table.rows.iter().filter(|row| row.may_pay(column)) {
+        match read_row(row, defects.is_empty().then_some(sum)) {
+            Ok(None) => {}
+            Ok(Some((owner, amount, memo))) => {
+                sum += u128::from(amount.units());
+                payees.push((owner, amount));
+                memos.push((row.line, memo));
+            }
+            Err(_) if defects.len() == DEFECTS_MAX => {
+                defects.push(row.error("this row is wrong too, and later ones were not checked"));
+                break;
+            }
+            Err(defect) => defects.push(defect),
+        }
+    }
+    if !defects.is_empty() {
+        return Err(defects);
     }
     let ignored: Vec<usize> = table.data_columns().filter(|other| *other != column).collect();
     let announced = ignored.iter().find(|other| memos::is_announced(table.title(**other)));

@@ -4,6 +4,7 @@ use super::number::is_number;
 use super::words::quoted;
 use super::{PAYEES_MAX, PayeesError};
 use crate::text::clean_text;
+use std::io::Read;
 
 /// Number of non-empty rows that a list may have beyond its most payees, for titles and notes.
 const NOTES_MAX: usize = 1_745;
@@ -11,6 +12,8 @@ const NOTES_MAX: usize = 1_745;
 const CELLS_MAX: usize = 2_000 * COLUMNS_MAX;
 /// Maximum number of cells in a row. Spreadsheets have no more.
 const COLUMNS_MAX: usize = 16_384;
+/// Maximum length of a row, in bytes.
+const ROW_BYTES_MAX: u64 = 1 << 20;
 /// Length from which a word is taken for a mistyped or foreign address.
 const ADDRESS_CHARS_MIN: usize = 26;
 
@@ -81,16 +84,14 @@ impl Table {
             line: 1,
             reason: "no row has a TimeCoin address and an amount; save the list as CSV".to_owned(),
         };
-        let mut tables = b"\t;|, ".iter().map(|separator| (*separator, rows(&text, *separator, rows_max)));
-        let (separator, rows) = tables.find(|(_, rows)| rows.iter().any(Row::is_payment)).ok_or_else(nothing)?;
+        let split = |separator: &u8| rows(&text, *separator, rows_max).map(|rows| (*separator, rows));
+        let is_other =
+            |table: &Result<(u8, Vec<Row>), _>| table.as_ref().is_ok_and(|(_, rows)| !rows.iter().any(Row::is_payment));
+        let (separator, rows) = b"\t;|, ".iter().map(split).find(|table| !is_other(table)).ok_or_else(nothing)??;
         let payments: Vec<Row> = rows.iter().filter(|row| row.is_payment()).cloned().collect();
         if let Some(row) = payments.get(payees_max).or(rows.get(rows_max)) {
             let whole = if payees_max == PAYEES_MAX { "payment" } else { "list" };
             return Err(row.error(format!("one {whole} has at most {payees_max} payees; split the list")));
-        }
-        let columns_max = COLUMNS_MAX.min(CELLS_MAX / rows.len());
-        if let Some(row) = rows.iter().find(|row| row.cells.len() > columns_max) {
-            return Err(row.error(format!("the row has more than {columns_max} cells; is it the right file?")));
         }
         let first = payments.first().ok_or_else(nothing)?;
         // The last row that spans the most columns: a note may stand between titles and payments.
@@ -143,18 +144,41 @@ impl Table {
     }
 }
 
-fn rows(text: &str, separator: u8, rows_max: usize) -> Vec<Row> {
+/// Returns the rows that are not empty, and at most one more than `rows_max`.
+fn rows(text: &str, separator: u8, rows_max: usize) -> Result<Vec<Row>, PayeesError> {
     let mut builder = csv::ReaderBuilder::new();
-    let reader = builder.has_headers(false).flexible(true).delimiter(separator).from_reader(text.as_bytes());
-    let rows = reader.into_records().flatten().map(|record| {
+    builder.has_headers(false).flexible(true).delimiter(separator);
+    // The reader takes memory for each cell of a record before it returns that, so its input has to end in time.
+    let mut reader = builder.from_reader(text.as_bytes().take(ROW_BYTES_MAX));
+    let mut record = csv::StringRecord::new();
+    let mut rows = Vec::new();
+    let mut widest = 0;
+    while rows.len() <= rows_max {
+        let has_record = reader.read_record(&mut record).unwrap_or(false);
         // The position of a record lies before the empty lines above it.
         let (line, byte) = record.position().map_or((1, 0), |at| (at.line() as usize, at.byte() as usize));
-        let empty = text.get(byte..).unwrap_or_default().bytes().take_while(|byte| *byte == b'\n').count();
-        let cells = record.iter().map(|cell| clean_text(cell).to_owned());
-        let mut cells: Vec<String> = cells.filter(|cell| separator != b' ' || !cell.is_empty()).collect();
-        let width = cells.len();
-        while cells.pop_if(|cell| cell.is_empty()).is_some() {}
-        Row { line: line + empty, cells, width }
-    });
-    rows.filter(|row| !row.cells.is_empty()).take(rows_max + 1).collect()
+        let line = line + text.get(byte..).unwrap_or_default().bytes().take_while(|byte| *byte == b'\n').count();
+        if reader.get_ref().limit() == 0 {
+            let reason = "the row has more than 1 MiB; is a quotation mark not closed, or is it the wrong file?";
+            return Err(PayeesError { line, reason: reason.to_owned() });
+        }
+        if !has_record {
+            break;
+        }
+        reader.get_mut().set_limit(ROW_BYTES_MAX);
+        let cells = Vec::from_iter(record.iter().map(clean_text).filter(|cell| separator != b' ' || !cell.is_empty()));
+        let Some(last) = cells.iter().rposition(|cell| !cell.is_empty()) else { continue };
+        widest = widest.max(last + 1);
+        let columns_max = COLUMNS_MAX.min(CELLS_MAX / (rows.len() + 1));
+        if widest > columns_max {
+            let reason = format!("this or an earlier row has more than {columns_max} cells; is it the right file?");
+            return Err(PayeesError { line, reason });
+        }
+        rows.push(Row {
+            line,
+            width: cells.len(),
+            cells: cells.into_iter().take(last + 1).map(str::to_owned).collect(),
+        });
+    }
+    Ok(rows)
 }

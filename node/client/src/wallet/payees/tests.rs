@@ -3,10 +3,16 @@ use crate::wallet::format_time;
 use timecoin_protocol::address::address_text;
 
 /// Reads a list in which each `@` stands for another address.
-fn list(text: &str, column: Option<&str>) -> Result<PayeeList, PayeesError> {
+fn checked(text: &str, column: Option<&str>) -> Result<PayeeList, Vec<PayeesError>> {
     let address = |number: usize| address_text(&Owner([number as u8; 20]), NetworkKind::Devnet);
     let parts = text.split_inclusive('@').enumerate().map(|(number, part)| part.replace('@', &address(number)));
-    read_payees(&parts.collect::<String>(), NetworkKind::Devnet, column)
+    let columns = Columns { amount: column, memo: None, read_memo: &|cell| Ok(cell.to_owned()) };
+    read_list(&parts.collect::<String>(), NetworkKind::Devnet, columns, PAYEES_MAX)
+}
+
+/// Returns a list, or its first defect.
+fn list(text: &str, column: Option<&str>) -> Result<PayeeList, PayeesError> {
+    checked(text, column).map_err(|mut defects| defects.remove(0))
 }
 
 fn amounts(text: &str, column: Option<&str>) -> Result<String, PayeesError> {
@@ -226,4 +232,25 @@ fn the_list_names_its_columns_in_printable_text() {
     let untitled = list("@,30,Ann", None).unwrap();
     assert_eq!(untitled.amount_column, "column 2");
     assert_eq!(untitled.ignored_columns, ["column 3"]);
+}
+
+#[test]
+fn all_wrong_rows_are_named_up_to_twenty() {
+    let lines = |text: &str| Vec::from_iter(checked(text, None).unwrap_err().iter().map(|defect| defect.line));
+    // Neither the total nor an amount with three decimals is blamed for the others.
+    assert_eq!(lines("@;1.5\n@;-1\n@x;1\n@;1.234\n@;0\nTotal;9"), [2, 3, 5]);
+    let defects = checked(&"@;0\n".repeat(30), None).unwrap_err();
+    assert!(defects[..20].iter().all(|defect| defect.reason.contains("smallest amount")));
+    assert!(defects.len() == 21 && defects[20].reason.contains("later ones were not checked"));
+}
+
+/// Regression test: each comma took 32 bytes of memory.
+#[test]
+fn an_endless_row_is_refused_at_its_line() {
+    for row in [",".repeat(2 << 20), "\"\n\",".repeat(1 << 20), format!("\"{}", "é".repeat(1 << 20))] {
+        let defect = read(&format!("@,1\n\n{row}\n@,1")).unwrap_err();
+        assert!(defect.line == 3 && defect.reason.contains("more than 1 MiB"), "{defect}");
+    }
+    let long = format!("@;1;{}\n", "x".repeat(900_000));
+    assert_eq!(read(&long.repeat(2)).as_deref(), Ok("1 1"));
 }

@@ -37,9 +37,9 @@ impl Receiver {
     ///
     /// # Errors
     /// The URL is malformed, or the file holds no secret.
-    pub fn webhook(url: &str, secret_file: Option<&Path>) -> Result<Self, Error> {
+    pub fn webhook(url: &str, secret_file: &Path) -> Result<Self, Error> {
         let url = WebhookUrl::parse(url).map_err(|why| Error::input(format!("the URL of --webhook {why}")))?;
-        let secret = secret_file.map(signature::read).transpose()?;
+        let secret = signature::read(secret_file)?;
         let proxy = proxy_for(url.scheme, &url.host, url.port);
         Ok(Self(Target::Webhook(Box::new(Webhook::new(url, secret, proxy, WAIT_TIMEOUT)))))
     }

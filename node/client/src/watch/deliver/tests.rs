@@ -40,11 +40,18 @@ fn shop(answer: &'static str) -> (SocketAddr, mpsc::Receiver<String>) {
 }
 
 fn webhook(url: &str, proxy: Option<ureq::Proxy>, time_limit: Duration) -> Webhook {
-    Webhook::new(WebhookUrl::parse(url).unwrap(), None, Ok(proxy), time_limit)
+    Webhook::new(WebhookUrl::parse(url).unwrap(), vec![7; 32].into(), Ok(proxy), time_limit)
+}
+
+fn receiver(url: &str) -> Receiver {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("secret");
+    crate::wallet::create_private(&file, signature::new_secret().as_bytes()).unwrap();
+    Receiver::webhook(url, &file).unwrap()
 }
 
 async fn post(url: &str) -> Result<(), Declined> {
-    Receiver::webhook(url, None).unwrap().deliver("id", &json!({})).await
+    receiver(url).deliver("id", &json!({})).await
 }
 
 #[track_caller]
@@ -167,7 +174,7 @@ async fn a_proxy_that_refuses_a_tunnel_forwards_and_its_own_answers_refuse_no_pa
 #[tokio::test]
 async fn no_request_is_sent_before_the_time_of_retry_after() {
     let (address, requests) = shop("429 Too Many Requests\r\nretry-after: 1");
-    let receiver = Receiver::webhook(&format!("http://{address}"), None).unwrap();
+    let receiver = receiver(&format!("http://{address}"));
     let started = Instant::now();
     assert_unavailable(receiver.deliver("id", &json!({})).await, "waits 1 s");
     requests.recv().unwrap();

@@ -22,14 +22,14 @@ pub(super) struct Webhook {
     pub sender: Arc<Sender>,
     proxy: ProxyChoice,
     url: WebhookUrl,
-    secret: Option<Secret>,
+    secret: Secret,
     /// End of the pause that the shop asked for.
     paused_until: Mutex<Option<Instant>>,
 }
 
 impl Webhook {
     /// Creates a webhook that has `time_limit` to answer, and a quarter of that to connect.
-    pub fn new(url: WebhookUrl, secret: Option<Secret>, proxy: ProxyChoice, time_limit: Duration) -> Self {
+    pub fn new(url: WebhookUrl, secret: Secret, proxy: ProxyChoice, time_limit: Duration) -> Self {
         let uri = url.uri.to_string();
         let usable = proxy.as_ref().ok().and_then(Option::as_ref);
         let sender = Sender::new(&uri, usable, |proxy| {
@@ -52,13 +52,13 @@ impl Webhook {
         }
         let body = payment.to_string();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let mut headers = vec![
+        let headers = [
             ("content-type", "application/json".to_owned()),
             ("content-length", body.len().to_string()),
             ("webhook-id", id.to_owned()),
             ("webhook-timestamp", now.to_string()),
+            ("webhook-signature", signature(&self.secret, id, now, &body)),
         ];
-        headers.extend(self.secret.iter().map(|secret| ("webhook-signature", signature(secret, id, now, &body))));
         let authorization = self.url.authorization.clone();
         let sender = Arc::clone(&self.sender);
         let uri = self.url.uri.clone();

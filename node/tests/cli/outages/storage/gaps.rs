@@ -93,17 +93,12 @@ fn the_own_blocks_stay_readable_after_a_snapshot_and_answers_name_the_gap_d_28()
         assert!(page.contains(&format!("lacks blocks {first} to {last}")), "{page}");
     }
 
-    // The wallet lists both sides, and knows the balance only above the gap.
-    let rpc = shop.rpc();
-    let history = format!(
-        "HOME=$PWD time-cli --rpc {rpc} --cookie data/rpc.cookie --json history {} 2> warning",
-        chain.address()
-    );
-    let listed = chain.script(NAME, &history, 0);
+    // The wallet shows both sides, but exports nothing.
+    let wallet = format!("env HOME=$PWD time-cli --rpc {} --cookie data/rpc.cookie", shop.rpc());
+    let listed = chain.script(NAME, &format!("{wallet} history {}", chain.address()), 1);
     assert!([0, 1, 3].iter().all(|payment| listed.contains(&txid(*payment).to_string())), "{listed}");
-    assert_eq!(listed.matches("\"balance\":null").count() + listed.matches("\"balance\": null").count(), 2, "{listed}");
-    let wallet = format!("env HOME=$PWD time-cli --rpc {rpc} --cookie data/rpc.cookie");
-    assert!(chain.script(NAME, &format!("{wallet} history {}", chain.address()), 0).contains("lacks blocks below"));
+    let export = chain.script(NAME, &format!("{wallet} --json history {}", chain.address()), 1);
+    assert!(export.contains("lacks the blocks below") && !export.contains(&txid(3).to_string()), "{export}");
     // Regression test: a watcher reconnected for ever at the gap, and blamed the connection.
     let watch = format!("exec {wallet} watch {} --exec true --progress watched --from 1 2> watch.log", chain.address());
     let watcher = Process::start(&mut chain.shell(NAME, &watch));
