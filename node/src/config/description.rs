@@ -51,11 +51,8 @@ impl Description {
         let (genesis, texts): Encoded =
             decode_file(bytes, DESCRIPTION_BYTES_MAX).map_err(|_| "its description is malformed")?;
         // The hash covers the name, so it cannot be cleaned of what steers a terminal, or hides and reorders text.
-        let steers = |letter: char| match letter {
-            '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}' => true,
-            '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' => true,
-            _ => letter.is_control(),
-        };
+        let is_invisible = |letter| matches!(letter, '\u{200b}' | '\u{feff}' | '\u{2060}'..='\u{206f}');
+        let steers = |letter| timecoin_client::text::is_steering(letter) || is_invisible(letter);
         if genesis.name.len() > TEXT_BYTES_MAX || genesis.name.contains(steers) {
             return Err("the name of its network is too long, or has unusual characters".to_owned());
         }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use timecoin_client::text::is_steering;
 
 /// Maximum length of a name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
@@ -39,18 +40,11 @@ impl fmt::Display for Profile {
 }
 
 pub(super) fn is_name(text: &str) -> bool {
-    text.len() <= NAME_BYTES_MAX && text.chars().all(is_harmless)
+    text.len() <= NAME_BYTES_MAX && !text.contains(is_steering)
 }
 
 pub(super) fn is_contact(text: &str) -> bool {
-    text.len() <= CONTACT_BYTES_MAX && text.chars().all(is_harmless)
-}
-
-/// Returns whether a character can neither steer a terminal, nor end a line, nor reorder the text after it.
-fn is_harmless(letter: char) -> bool {
-    let is_break_or_direction =
-        matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    !letter.is_control() && !is_break_or_direction
+    text.len() <= CONTACT_BYTES_MAX && !text.contains(is_steering)
 }
 
 fn quoted(text: &str) -> String {

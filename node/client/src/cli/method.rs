@@ -4,7 +4,7 @@ use super::node_args::NodeArgs;
 use crate::Error;
 use crate::cli::output::Output;
 use crate::exit::Exit;
-use crate::text::printable;
+use crate::text::{is_steering, printable};
 use clap::Args;
 use serde_json::Value;
 use std::time::Duration;
@@ -41,8 +41,8 @@ impl RpcArgs {
         let parameters = self.parameters()?;
         let answer = node.waiting_client(WAIT_MAX, output)?.call(&self.method, parameters).await?;
         output.result(&answer, || match &answer {
-            Value::String(text) => text.clone(),
-            other => format!("{other:#}"),
+            Value::String(text) => escaped(text),
+            other => escaped(&format!("{other:#}")),
         });
         Ok(Exit::Ok)
     }
@@ -63,6 +63,19 @@ impl RpcArgs {
             _ => Value::Array(values),
         })
     }
+}
+
+/// Writes the characters that steer as JSON's escapes, since answers hold the memos and names of strangers.
+fn escaped(text: &str) -> String {
+    let mut shown = String::new();
+    for letter in text.chars() {
+        if is_steering(letter) && letter != '\n' {
+            shown.push_str(&format!("\\u{:04x}", u32::from(letter)));
+        } else {
+            shown.push(letter);
+        }
+    }
+    shown
 }
 
 fn parameter(text: &str) -> Result<Value, Error> {
@@ -113,6 +126,14 @@ mod tests {
             let error = parameter(text).unwrap_err();
             assert!(error.to_string().contains("appears twice") && error.exit() == Exit::Usage, "{error}");
         }
+    }
+
+    #[test]
+    fn a_printed_answer_has_no_direction_control_and_keeps_its_value() {
+        let answer = json!({"memo_text": "a\u{2067}b\u{9b}"});
+        let shown = escaped(&format!("{answer:#}"));
+        assert!(shown.is_ascii() && shown.lines().count() == 3, "{shown}");
+        assert_eq!(serde_json::from_str::<Value>(&shown).unwrap(), answer);
     }
 
     #[test]

@@ -230,5 +230,9 @@ fn sentence(receipt: &Receipt, proven: &Proven, genesis: &Genesis) -> String {
     } else {
         (styled(GOOD, "paid, final"), payees.join(", "))
     };
-    format!("{result}: {payees}{reference} on the network {}, {place} (txid {})", genesis.name, proven.txid)
+    format!(
+        "{result}: {payees}{reference} on the network {}, {place} (txid {})",
+        crate::text::printable(&genesis.name),
+        proven.txid
+    )
 }

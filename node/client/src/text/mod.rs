@@ -13,9 +13,19 @@ pub(crate) const fn is_blank(character: char) -> bool {
     character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
 }
 
-/// Replaces control characters, so that a stranger's text cannot steer a terminal or add lines.
-pub(crate) fn printable(text: &str) -> String {
-    text.replace(|character: char| character.is_control() || ('\u{2028}'..='\u{202e}').contains(&character), " ")
+/// Returns whether a character can steer a terminal, end a line, or change the direction of the text around it.
+#[must_use]
+pub fn is_steering(character: char) -> bool {
+    // Unicode's property Bidi_Control, and its separators of lines and paragraphs.
+    let is_break_or_direction =
+        matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    character.is_control() || is_break_or_direction
+}
+
+/// Replaces each character that [steers](is_steering), so that a stranger's text can be shown.
+#[must_use]
+pub fn printable(text: &str) -> String {
+    text.replace(is_steering, " ")
 }
 
 /// Returns a word as it must be typed in a shell.
@@ -47,6 +57,14 @@ pub(crate) fn seconds(duration: std::time::Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_direction_control_is_printable_but_every_script_is() {
+        let controls =
+            "\u{61c}\u{200e}\u{200f}\u{202a}\u{202b}\u{202c}\u{202d}\u{202e}\u{2066}\u{2067}\u{2068}\u{2069}";
+        assert_eq!(printable(controls), " ".repeat(12));
+        assert_eq!(printable("שלום می\u{200c}خواهم"), "שלום می\u{200c}خواهم");
+    }
 
     #[test]
     fn seconds_are_rounded_to_one_decimal() {

@@ -129,7 +129,12 @@ impl PeerManager {
             _ => Handshake::Requests,
         };
         // Strip control characters, since the user agent is displayed.
-        peer.agent = info.agent_version.chars().filter(|char| !char.is_control()).take(AGENT_CHARS_MAX).collect();
+        peer.agent = info
+            .agent_version
+            .chars()
+            .filter(|char| !timecoin_client::text::is_steering(*char))
+            .take(AGENT_CHARS_MAX)
+            .collect();
         self.config.peer_rules.identified(id, &self.version, &info.protocols);
         self.extras.handles.profiles.identified(id, &info.protocols);
         self.book.connected(id, addresses);

@@ -30,7 +30,7 @@ const check = () => {
   const fact = (name, text, className) => facts.append(element("dt", name, ""), element("dd", text, className ?? ""));
   const relation = { address: "to", bond: "in a bond of", unbonding: "in a withdrawn bond of" };
   for (const { amount, address, lock } of paid.outputs) fact(`${time(amount)} TIME`, `${relation[lock]} ${address}`, "hash");
-  const memo = new TextDecoder().decode(paid.memo);
+  const memo = new TextDecoder().decode(paid.memo).replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, " ");
   if (memo) fact("Memo", memo);
   const moment = paid.time.toISOString().replace("T", " ").slice(0, 19);
   fact("When", paid.height === null ? `after ${moment} UTC` : `${moment} UTC, in block ${paid.height}`);

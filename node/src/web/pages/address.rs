@@ -14,6 +14,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Response, Result};
 use std::sync::Arc;
+use timecoin_client::text::printable;
 use timecoin_protocol::address::{Owner, parse_address};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
@@ -128,7 +129,7 @@ fn payment(entry: &Entry, bonding: Option<Bonding>) -> Payment {
         Status::Final(_) | Status::Committed(_) => None,
         status => Some(format!("not final: {}", status_name(status).as_str())),
     };
-    let memo = if is_reward { None } else { memo_text(&entry.memo).map(str::to_owned) };
+    let memo = if is_reward { None } else { memo_text(&entry.memo).map(printable) };
     Payment {
         txid: Id::new(entry.txid),
         status,

@@ -99,7 +99,12 @@ fn peer(info: &PeerInfo) -> Peer {
 }
 
 fn agent(info: &PeerInfo) -> String {
-    let name: String = info.agent.chars().filter(|letter| !letter.is_control()).take(AGENT_LENGTH_MAX).collect();
+    let name: String = info
+        .agent
+        .chars()
+        .filter(|letter| !timecoin_client::text::is_steering(*letter))
+        .take(AGENT_LENGTH_MAX)
+        .collect();
     if name.is_empty() { "unknown version".to_owned() } else { name }
 }
 

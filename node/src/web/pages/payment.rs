@@ -17,6 +17,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Response, Result};
 use std::sync::Arc;
 use timecoin_api::{Cause, Step};
+use timecoin_client::text::printable;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::group::Threshold;
@@ -214,7 +215,7 @@ fn find(context: &Reader, txid: &Txid) -> std::result::Result<Option<Found>, Rpc
         fee: if is_reward { None } else { body.fee().map(Money) },
         groups: body.signers.iter().filter_map(group).collect(),
         bytes: count(transaction.encoded_len()),
-        memo: if is_reward { None } else { memo_text(&body.memo).map(str::to_owned) },
+        memo: if is_reward { None } else { memo_text(&body.memo).map(printable) },
     };
     let amount = Money(paid(&transaction));
     let title = if is_reward {

@@ -14,6 +14,7 @@ use qrcodegen::{DataTooLong, QrCode, QrCodeEcc, QrSegment, Version};
 use std::fmt::Write as _;
 use std::sync::Arc;
 use timecoin_client::Invoice;
+use timecoin_client::text::printable;
 use timecoin_protocol::address::{Owner, parse_address};
 
 #[derive(Debug, Template)]
@@ -75,6 +76,7 @@ pub async fn show(
     let made = make(&site, owner, amount.trim(), &reference, &label).map_err(|problem| sentence(&problem.to_string()));
     let status = if made.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
     let address = Id::new(site.context.address(&owner));
+    let [reference, label] = [reference, label].map(|text| printable(&text));
     page(status, &Request { frame: site.frame(root, ""), address, amount, reference, label, made })
 }
 

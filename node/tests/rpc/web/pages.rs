@@ -174,15 +174,20 @@ async fn a_hostile_text_stays_a_text() {
 }
 
 #[tokio::test]
-async fn a_memo_cannot_bring_markup_into_the_page() {
+async fn a_memo_cannot_bring_markup_or_direction_controls_into_the_page() {
     let site = Site::new(Support::default()).await;
     let (key, genesis) = (crate::support::key(2), site.node.view.genesis_hash);
     let output = timecoin_testkit::coin(&key.public(), COIN_UNITS - FEE_UNITS);
-    let memo = "<img src=x onerror=alert(1)>";
+    let memo = "<img src=x onerror=alert(1)>\u{2067}\u{202e}";
     let paid = timecoin_testkit::spend([(site.node.coin(0), COIN_UNITS)], [output], memo, &[&key], &genesis);
     let txid = site.node.admit(&paid, Status::Pending);
     let body = site.get(&format!("/payment/{txid}")).await.body;
     assert!(body.contains("&#60;img src=x onerror=alert(1)&#62;") && !body.contains("<img"), "{body}");
+    let home = format!("/address/{}", address(2));
+    for path in [format!("/payment/{txid}"), format!("{home}/request?label=onerror%E2%81%A7"), home] {
+        let body = site.get(&path).await.body;
+        assert!(body.contains("onerror") && !body.contains(['\u{2067}', '\u{202e}']), "{path}: {body}");
+    }
 }
 
 #[tokio::test]

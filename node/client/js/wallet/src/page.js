@@ -58,7 +58,13 @@ export function amount(units) {
  * Returns a stranger's text, without the characters that change its direction.
  * @param {string} text
  */
-export const foreign = (text) => el("bdi", {}, text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, " "));
+const printable = (text) => text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, " ");
+
+/**
+ * Returns an element with a stranger's text, whose direction leaves the text around it alone.
+ * @param {string} text
+ */
+export const foreign = (text) => el("bdi", {}, printable(text));
 
 /** @param {Record<string, Child>} rows Empty ones are left out. */
 export const facts = (rows) =>
@@ -206,7 +212,7 @@ export async function start(run, onFailure) {
     if (client.network === "mainnet" && !isSecureContext) {
       throw new Error("real money needs HTTPS, and this page has none");
     }
-    fill(find("#network"), client.network !== "mainnet" && `${client.name} · test money`);
+    fill(find("#network"), client.network !== "mainnet" && `${printable(client.name)} · test money`);
     await run(client, settings);
   } catch (error) {
     const retry = button("Try again", () => location.reload());
