@@ -95,15 +95,18 @@ fn a_mistake_in_a_declaration_is_found_where_it_is_made() {
 }
 
 #[test]
-fn a_build_warns_of_a_faucet_that_pays_no_bond_or_a_third_of_the_weight() {
+fn a_build_warns_of_a_faucet_that_pays_no_bond_and_refuses_one_with_a_third_of_the_weight() {
     let directory = tempfile::tempdir().unwrap();
     Operator::new(directory.path().join("node")).join(PAYOUT, &directory.path().join("declaration.toml")).ok();
-    for (funds, is_too_small, is_too_large) in [("1000", true, false), ("4999", false, false), ("5000", false, true)] {
+    let build = |funds: &str, options: &str| {
         let mut timed = command(env!("CARGO_BIN_EXE_timed"));
         timed.args(["genesis", "build", "declaration.toml", "--faucet=https://faucet.example.org", "--output", funds]);
-        let said = run(timed.arg(format!("--fund={PAYOUT}={funds}")).current_dir(&directory)).ok().err;
-        assert_eq!((said.contains("no money"), said.contains("a third")), (is_too_small, is_too_large), "{said}");
-    }
+        run(timed.arg(format!("--fund={PAYOUT}={funds}")).args(options.split_whitespace()).current_dir(&directory))
+    };
+    assert_eq!(["1000", "4999"].map(|funds| build(funds, "").ok().err.contains("no money")), [true, false]);
+    build("5000", "").fails_with("repeat this command with `--bond 10001`");
+    assert!(!directory.path().join("5000").exists());
+    build("5000", "--bond 10001").ok();
 }
 
 #[test]

@@ -76,6 +76,17 @@ pub enum Problem {
     /// An address to fund is invalid.
     #[error("--fund: {0}")]
     Fund(AddressError),
+    /// The faucet would have too much money.
+    #[error(
+        "strangers who bond the {funds} TIME of --fund would hold a third of the weight, and could halt the network for \
+         good; give the faucet less, or repeat this command with `--bond {bond}` or more"
+    )]
+    Faucet {
+        /// The sum of `--fund`, in TIME.
+        funds: String,
+        /// The smallest bond that is enough, in whole TIME.
+        bond: u128,
+    },
     /// The declarations are valid, but the resulting genesis is not.
     #[error("{0}")]
     Genesis(#[from] GenesisError),

@@ -9,6 +9,7 @@ pub(super) use declaration::Founder;
 pub(super) use start::{Start, capacity_text, payments_per_second};
 
 use super::flags::FileFlags;
+use crate::cli::failure::launch::{Problem, Problems};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
 use crate::clock::date;
@@ -26,7 +27,7 @@ use std::io::Write as _;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_any_address};
-use timecoin_protocol::amount::Amount;
+use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, EPOCH_BLOCKS_MIN};
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
@@ -260,6 +261,7 @@ impl BuildArgs {
         if self.faucet.is_some() && file.genesis.network == NetworkKind::Mainnet {
             return Err(Misuse::Other("a mainnet has no faucet; omit --faucet").into());
         }
+        self.check_faucet(file.bootstrap.len())?;
         let network = Description { file, faucet: self.faucet.clone(), wallet: self.wallet.clone() };
         create(&self.output, &network.to_toml()?)?;
         self.start.warn_if_odd(output);
@@ -267,20 +269,21 @@ impl BuildArgs {
         Ok(Exit::Ok)
     }
 
-    /// Warns of funds that are too small for a bond, or large enough to halt the network (V-2).
-    fn faucet_warning(&self, supply: Amount) -> Option<String> {
+    /// Returns the money that a faucet may have. Nothing says which address of `--fund` is its own, so all count.
+    fn faucet_funds(&self) -> Option<Amount> {
         self.faucet.as_ref()?;
-        let funds = Amount::checked_sum(self.fund.iter().map(|(_, _, amount)| *amount))?;
-        if funds.units() <= BOND_UNITS_MIN {
-            return Some("the faucet has no money for a bond; give it some with --fund".to_owned());
+        Amount::checked_sum(self.fund.iter().map(|(_, _, amount)| *amount))
+    }
+
+    /// Refuses a faucet whose money gives strangers a third of the weight, with which they can halt the network (V-2).
+    fn check_faucet(&self, founders: usize) -> Result<(), Problems> {
+        let Some(funds) = self.faucet_funds() else { return Ok(()) };
+        let bond_too_small = u128::from(funds.units()) * 2 / founders.max(1) as u128;
+        if u128::from(self.bond.units()) > bond_too_small {
+            return Ok(());
         }
-        (funds.units() >= supply.units() / 3).then(|| {
-            format!(
-                "strangers who bond the {} TIME of --fund hold a third of the weight or more, and can halt the network \
-                 for good; raise --bond, or give the faucet less",
-                format_time(funds)
-            )
-        })
+        let bond = bond_too_small / u128::from(UNITS_PER_TIME) + 1;
+        Err(Problems(vec![Problem::Faucet { funds: format_time(funds), bond }]))
     }
 
     fn report(&self, network: &Description, output: Output) {
@@ -294,7 +297,9 @@ impl BuildArgs {
         let hash = genesis.hash();
         let supply = genesis.supply().unwrap_or_default();
         let mut warnings = warnings(rows.len(), &genesis.params);
-        warnings.extend(self.faucet_warning(supply));
+        if self.faucet_funds().is_some_and(|funds| funds.units() <= BOND_UNITS_MIN) {
+            warnings.push("the faucet has no money for a bond; give it some with --fund".to_owned());
+        }
         warnings.extend(bootstrap.iter().find_map(|node| loopback_warning(genesis.network, node)));
         warnings.iter().for_each(|warning| output.note(warning));
         let value = json!({
