@@ -148,6 +148,7 @@ async fn node_signatures(node: &Node, view: &View, payment: Transaction) -> Fall
 #[expect(dead_code, reason = "these items only have to keep their types")]
 async fn wallet_signatures(wallet: &Wallet, order: &Order, observer: &mut (impl Observer + Send)) -> Fallible {
     let _: fn(Wallet, Arc<dyn Signer>) -> Wallet = Wallet::with_signer;
+    let _ = |draft: &mut Draft| -> Result<(), Error> { draft.sign(&[], wallet.chain().network().genesis_hash, None) };
     let _: fn(&Error) -> Option<String> = Error::hint;
     sent::<Result<Paid, Error>>(wallet.pay_observed(order, observer)).await?;
     sent::<Result<Draft, Error>>(wallet.draft(order, observer)).await?;

@@ -4,6 +4,8 @@
 An agent signs for every server to which it is forwarded. Keep a key that holds money in an agent of its own.
 """
 
+from __future__ import annotations
+
 import os
 import socket
 import struct

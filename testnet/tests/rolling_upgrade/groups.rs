@@ -51,7 +51,7 @@ async fn deal_with_group(wallet: &Path, package: Option<PathBuf>, timed: &Path) 
     let old = |line: &str| -> Ran { cli(wallet, &format!("--mnemonic-file net/mnemonic.txt {line}")) };
     let team = Team::new(2, 3);
     for (number, member) in team.group.members().iter().enumerate() {
-        std::fs::write(home.path().join(format!("{number}.pub")), member.to_string()).unwrap();
+        std::fs::write(home.path().join(format!("{number}.pub")), format!("public:{member}")).unwrap();
     }
     new("wallet group team.json --network devnet --need 2 0.pub 1.pub 2.pub");
     let group = new("--keystore team.json address").first_line();

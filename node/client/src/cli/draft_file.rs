@@ -14,6 +14,18 @@ use timecoin_protocol::transaction::{Lock, Transaction};
 /// Number of bytes of transactions from which an `--unsigned` file ends. In hexadecimal they fit a text file.
 pub(super) const DRAFT_BYTES_MAX: usize = 7 << 20;
 
+/// Longest path of the drafting wallet that the next step repeats, in bytes.
+const KEYSTORE_BYTES_MAX: usize = 200;
+
+/// The author of a draft's remarks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// This process.
+    Wallet,
+    /// Anybody.
+    File,
+}
+
 /// A file that a draft may be written to.
 pub struct DraftFile<'a>(pub &'a Path);
 
@@ -38,10 +50,10 @@ impl<'a> DraftFile<'a> {
     /// Writes a wallet's new draft, unless that would lose the signatures of an unfinished payment.
     pub async fn export(&self, wallet: &Wallet, draft: &Draft, output: Output) -> Result<(), Error> {
         let Some(signed) = read_draft(self.0).ok().filter(Draft::has_signatures) else {
-            return self.write(draft, output);
+            return self.write(draft, Origin::Wallet, output);
         };
         if txids(&signed) == txids(draft) && signed.genesis() == draft.genesis() {
-            return self.write(&signed, output);
+            return self.write(&signed, Origin::File, output);
         }
         if let Some(payment) = wallet.unfinished().await?.iter().find(|payment| txids(&signed).contains(&payment.txid))
         {
@@ -51,11 +63,11 @@ impl<'a> DraftFile<'a> {
                 "{file} holds the signed payment {txid}, which is unfinished; repeat this command with another file"
             )));
         }
-        self.write(draft, output)
+        self.write(draft, Origin::Wallet, output)
     }
 
     /// Writes a draft, and prints the next step.
-    pub fn write(&self, draft: &Draft, output: Output) -> Result<(), Error> {
+    pub fn write(&self, draft: &Draft, origin: Origin, output: Output) -> Result<(), Error> {
         replace_private(self.0, format!("{draft}\n").as_bytes())?;
         let txids: Vec<String> =
             draft.transactions().iter().map(|transaction| transaction.txid().to_string()).collect();
@@ -80,10 +92,11 @@ impl<'a> DraftFile<'a> {
                     .first()
                     .map(|_| format!("`time-cli sign {file} --validator-key FILE` where the validator key is")),
             );
-            let wallet =
-                draft.remarks.keystore.as_ref().map(|file| format!(" --keystore {}", quoted(&printable(file))));
-            let wallet = wallet.unwrap_or_default();
-            steps.push(format!("`time-cli{wallet} submit {file}` where a node is"));
+            let keystore = draft.remarks.keystore.as_ref().filter(|path| path.len() <= KEYSTORE_BYTES_MAX);
+            let wallet = keystore.map(|path| format!(" --keystore {}", quoted(&printable(path)))).unwrap_or_default();
+            let is_claim = keystore.is_some() && origin == Origin::File;
+            let caveat = if is_claim { " (the file names that wallet, unchecked)" } else { "" };
+            steps.push(format!("`time-cli{wallet} submit {file}` where a node is{caveat}"));
             let count = shortfall.map(|shortfall| format!(" ({shortfall})")).unwrap_or_default();
             format!("{}\n{}{count}, not sent; next: {}", txids.join("\n"), styled(GOOD, status), steps.join(", then "))
         });

@@ -23,7 +23,7 @@ use timecoin_protocol::keys::PublicKey;
 pub struct GroupArgs {
     /// The new file. Use it with --keystore.
     file: PathBuf,
-    /// For each member, a file with its public key: that of `wallet export`, PEM, an OpenSSH line or hexadecimal. Their
+    /// For each member, a file with its public key: that of `wallet export`, PEM, an OpenSSH line, or public:HEX. Their
     /// order does not matter.
     #[arg(value_name = "MEMBER", required_unless_present = "from_draft")]
     members: Vec<PathBuf>,

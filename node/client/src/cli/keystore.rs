@@ -89,7 +89,7 @@ pub struct ImportArgs {
     /// Initial number of addresses.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     addresses: u16,
-    /// File with an Ed25519 public key, as PEM, an OpenSSH line or hexadecimal, instead of a phrase. With --signer,
+    /// File with an Ed25519 public key, as PEM, an OpenSSH line or public:HEX, instead of a phrase. With --signer,
     /// the command checks that the signer holds the key.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["phrase_file", "addresses"])]
     public_key: Option<PathBuf>,

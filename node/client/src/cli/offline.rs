@@ -1,14 +1,14 @@
 //! `time-cli sign` and `time-cli submit`: payments that are signed on another machine.
 
 use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
-use super::draft_file::{DraftFile, is_bonded, read_draft, txids};
+use super::draft_file::{DraftFile, Origin, is_bonded, read_draft, txids};
 use super::give_up::pays_order;
 use super::node_args::NodeArgs;
 use super::output::Output;
 use super::parts;
 use super::paying::{Printer, amount};
 use super::source::WalletSource;
-use super::summary::{paying_group, signed_members, summary, sums};
+use super::summary::{Summary, paying_group, signed_members};
 use super::terminal::{confirm, unconfirmed};
 use super::wallet_file::owners_of;
 use crate::balance::{ADDRESSES_MAX, GAP};
@@ -18,12 +18,12 @@ use crate::host::Host;
 use crate::journal::Author;
 use crate::payroll::{ListFiles, Progress};
 use crate::system::System;
-use crate::wallet::{ACCOUNT, Draft, check_fee, fee_limit};
+use crate::wallet::{ACCOUNT, Draft};
 use crate::{Chain, Error, Wallet};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_protocol::address::Owner;
+use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
 
@@ -32,7 +32,7 @@ fn check_deadline(draft: &Draft, is_forced: bool, output: Output) -> Result<(), 
     let Some(deadline_ms) = draft.remarks.deadline_ms else { return Ok(()) };
     let deadline = date(deadline_ms);
     match (System::without_nodes().now_ms() > deadline_ms, is_forced) {
-        (false, _) => output.detail(&format!("the request expires at {deadline}")),
+        (false, _) => output.detail(&format!("the request expires at {deadline} (unchecked)")),
         (true, true) => output.warn(&format!("the request expired at {deadline}")),
         (true, false) => {
             return Err(Error::input(format!(
@@ -54,7 +54,7 @@ pub struct SignArgs {
     /// Write the result into another file.
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Highest fee to sign [default: ten times the fee at 1 unit per byte, and at least 0.1 TIME].
+    /// Highest sum of all fees in the file [default: ten times the fees at 1 unit per byte, and at least 0.1 TIME].
     #[arg(long, value_name = "AMOUNT", value_parser = amount)]
     max_fee: Option<Amount>,
     /// Sign without asking for confirmation.
@@ -69,9 +69,7 @@ impl SignArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         let mut draft = read_draft(&self.file)?;
         let file = DraftFile::new(self.output.as_ref().unwrap_or(&self.file))?;
-        if let Some(expected) = node.named_network()?.0.filter(|expected| *expected != draft.genesis()) {
-            return Err(Error::input(format!("the payment is for the network {}, not {expected}", draft.genesis())));
-        }
+        let kind = checked_kind(&draft, node, source, self.validator_key.is_some(), output)?;
         if !self.force && read_draft(file.0).is_ok_and(|other| other.has_signatures() && txids(&other) != txids(&draft))
         {
             return Err(Error::input(format!(
@@ -86,7 +84,7 @@ impl SignArgs {
             (Some(_), Some(_), _) => return Err(Error::input("sign with --signer and with --validator-key in turn")),
             (Some(signer), None, _) => {
                 let own: Vec<Owner> = draft.transactions().iter().flat_map(|one| payers(&one.body)).collect();
-                self.approve(&draft, &own, output)?;
+                self.approve(&draft, kind, &own, output)?;
                 signer.sign_for_payers(&mut draft).await?;
             }
             (None, None, Some(group)) => {
@@ -97,8 +95,8 @@ impl SignArgs {
                 if keys.is_empty() {
                     return Err(Error::input("this wallet is no member of the group; choose another --keystore"));
                 }
-                self.approve(&draft, &[Owner::from(&group.key())], output)?;
-                draft.sign(&keys);
+                self.approve(&draft, kind, &[Owner::from(&group.key())], output)?;
+                draft.sign_unchecked(&keys);
             }
             (None, ..) => {
                 let keys = self.keys(&draft, source)?;
@@ -109,8 +107,8 @@ impl SignArgs {
                     ));
                 }
                 let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
-                self.approve(&draft, &own, output)?;
-                draft.sign(&keys);
+                self.approve(&draft, kind, &own, output)?;
+                draft.sign_unchecked(&keys);
             }
         }
         if self.validator_key.is_none()
@@ -118,20 +116,13 @@ impl SignArgs {
         {
             output.warn("this member had signed already, and counts only once");
         }
-        file.write(&draft, output).map(|()| Exit::Ok)
+        file.write(&draft, Origin::File, output).map(|()| Exit::Ok)
     }
 
     /// Shows a draft, and fails unless its fees are within the limit and the person agrees.
-    fn approve(&self, draft: &Draft, own: &[Owner], output: Output) -> Result<(), Error> {
-        for transaction in draft.transactions() {
-            let (value, text) = summary(transaction, draft, own);
-            output.announce(&value, &text);
-            let limit = fee_limit(transaction.encoded_len(), transaction.body.new_outputs());
-            check_fee(&transaction.body, self.max_fee.unwrap_or(limit))?;
-        }
-        if draft.transactions().len() > 1 && !own.is_empty() {
-            output.detail(&sums(draft, own));
-        }
+    fn approve(&self, draft: &Draft, kind: Option<NetworkKind>, own: &[Owner], output: Output) -> Result<(), Error> {
+        Summary { draft, kind, own: &own.iter().copied().collect() }.show(output);
+        draft.check_fee(self.max_fee)?;
         if self.yes || confirm("Sign?") { Ok(()) } else { Err(unconfirmed()) }
     }
 
@@ -155,6 +146,31 @@ impl SignArgs {
     }
 }
 
+/// Returns the kind of a draft's network, if more than the file's word says so. Fails if the signer expects another.
+///
+/// A device has one key for all networks, so a false kind would pass real money off as that of a rehearsal.
+fn checked_kind(
+    draft: &Draft,
+    node: &NodeArgs,
+    source: &WalletSource,
+    is_validator: bool,
+    output: Output,
+) -> Result<Option<NetworkKind>, Error> {
+    let (hash, definition) = node.named_network()?;
+    hash.map_or(Ok(()), |hash| draft.check_network(hash))?;
+    let is_wallet_used = source.is_keystore() && !is_validator && source.signer(output).is_none();
+    // The default wallet says nothing about a key in a device.
+    let wallet = if is_wallet_used || source.keystore.is_some() { Some(source.read()?.network()) } else { None };
+    let known = [definition.map(|file| file.genesis.network), wallet, draft.description().map(|it| it.network)];
+    let claimed = draft.network();
+    match known.into_iter().flatten().find(|kind| *kind != claimed) {
+        Some(kind) => Err(Error::input(format!(
+            "the wallet or --genesis is for {kind:?}, and the file says {claimed:?}; nothing was signed"
+        ))),
+        None => Ok(known.into_iter().flatten().next()),
+    }
+}
+
 /// Returns the wallet's first keys if they `suffice`, and otherwise all that it can have.
 fn wallet_keys(
     draft: &Draft,
@@ -165,12 +181,8 @@ fn wallet_keys(
         return source.keys_outside_keystore(draft.network());
     }
     let keystore = source.read()?.keystore()?;
-    let (found, wanted) = (keystore.network(), draft.network());
-    if found != wanted {
-        return Err(Error::input(format!("the wallet is for {found:?}, and the payment for {wanted:?}")));
-    }
     let (wallet, _) = source.unlock(&keystore)?;
-    let first = |count: usize| wallet.phrase.keys(found, ACCOUNT, 0..count.min(ADDRESSES_MAX) as u32);
+    let first = |count: usize| wallet.phrase.keys(keystore.network(), ACCOUNT, 0..count.min(ADDRESSES_MAX) as u32);
     // The watch-only wallet hands out addresses that the keystore does not list.
     let near = first(wallet.keys().len() + GAP);
     Ok(if suffice(&near) { near } else { first(ADDRESSES_MAX) })
@@ -202,7 +214,7 @@ pub struct SubmitArgs {
     /// Send although a copy of the wallet has made an equal payment.
     #[arg(long)]
     again: bool,
-    /// Send although the request has expired.
+    /// Send although the request has expired, or a bond or withdrawal in the file would halt the chain.
     #[arg(long)]
     force: bool,
 }
@@ -217,7 +229,8 @@ impl SubmitArgs {
     }
 
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let draft = read_draft(&self.file)?;
+        let mut draft = read_draft(&self.file)?;
+        draft.may_halt = self.force;
         let mut printer = Printer::new(output);
         let result = self.submit(&draft, &mut printer, node, source, output).await;
         let count = draft.transactions().len();

@@ -7,7 +7,7 @@
 //! Only the command line names the program. A wallet's file or a draft may come from another person.
 
 use super::output::Output;
-use super::summary::{paying_group, signed_members, summary};
+use super::summary::{Summary, paying_group, signed_members};
 use crate::history::payers;
 use crate::host::Task;
 use crate::text::quoted;
@@ -15,10 +15,12 @@ use crate::wallet::Draft;
 use crate::{Error, Signer};
 use futures::future::{Either, select};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::group::{Group, member_digest};
@@ -27,36 +29,57 @@ use timecoin_protocol::transaction::spend_digest;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::time::timeout;
+use zeroize::Zeroizing;
 
 /// Time for one signature, in which a person may have to type a PIN and touch the device.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for the messages of a program that has ended. A daemon that it has started may keep their pipe open.
 const MESSAGES_TIMEOUT: Duration = Duration::from_millis(100);
+/// Number of bytes of an Ed25519 signature.
+const SIGNATURE_BYTES: usize = 64;
 /// Number of bytes of an answer that are read.
 const ANSWER_BYTES_MAX: u64 = 4_096;
 /// The variable that names the keys whose signature is wanted, for a program that holds several.
 const KEYS_VARIABLE: &str = "TIMECOIN_SIGNER_KEYS";
+/// The variable that hands a program the text which it has left in its last run, such as a PIN that was typed.
+const SESSION_VARIABLE: &str = "TIMECOIN_SIGNER_SESSION";
+/// The bytes between a signature and such a text.
+const SESSION_MARK: &[u8] = b"session:";
 
 /// A signer that runs a program for each signature.
-#[derive(Debug)]
 pub(super) struct ProgramSigner {
-    pub(super) program: PathBuf,
-    pub(super) output: Output,
+    program: PathBuf,
+    output: Output,
+    /// The value of [`SESSION_VARIABLE`]. A list may need thousands of signatures, and nobody types a PIN that often.
+    session: Mutex<Zeroizing<String>>,
+}
+
+impl fmt::Debug for ProgramSigner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ProgramSigner").field("program", &self.program).finish_non_exhaustive()
+    }
 }
 
 impl Signer for ProgramSigner {
     fn sign<'a>(&'a self, draft: &'a mut Draft) -> Task<'a, Result<(), Error>> {
         Box::pin(async {
-            for transaction in draft.transactions() {
-                let (value, text) = summary(transaction, draft, &payers(&transaction.body));
-                self.output.announce(&value, &text);
-            }
+            let own = draft.transactions().iter().flat_map(|transaction| payers(&transaction.body)).collect();
+            // The wallet has made this draft, so its kind of network is no claim.
+            Summary { draft, kind: Some(draft.network()), own: &own }.show(self.output);
             self.sign_for_payers(draft).await
         })
     }
 }
 
 impl ProgramSigner {
+    pub(super) fn new(program: PathBuf, output: Output) -> Self {
+        Self { program, output, session: Mutex::default() }
+    }
+
+    fn session(&self) -> MutexGuard<'_, Zeroizing<String>> {
+        self.session.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Adds the signatures of all paying addresses, or none.
     ///
     /// Outputs to these addresses were shown as change. So the program must hold each of their keys, even one that has
@@ -101,10 +124,15 @@ impl ProgramSigner {
     /// Returns a valid signature of one of the `wanted` keys.
     pub(super) async fn ask(&self, digest: &[u8; 32], wanted: &[PublicKey]) -> Result<(PublicKey, Signature), Error> {
         let keys = wanted.iter().map(PublicKey::to_string).collect::<Vec<_>>().join(" ");
-        let answer = self.run(digest, &keys).await?;
+        let mut answer = Zeroizing::new(self.run(digest, &keys).await?);
+        let session = answer.get(SIGNATURE_BYTES..).and_then(|rest| rest.strip_prefix(SESSION_MARK));
+        if let Some(session) = session.filter(|text| text.iter().all(u8::is_ascii_graphic)) {
+            *self.session() = Zeroizing::new(String::from_utf8_lossy(session).into_owned());
+            answer.truncate(SIGNATURE_BYTES);
+        }
         let is_text =
             !answer.is_empty() && answer.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
-        let signature = match <[u8; 64]>::try_from(answer.as_slice()) {
+        let signature = match <[u8; SIGNATURE_BYTES]>::try_from(answer.as_slice()) {
             Ok(bytes) if !is_text => Signature(bytes),
             _ => {
                 let found = if is_text { "text".to_owned() } else { format!("{} bytes", answer.len()) };
@@ -127,6 +155,7 @@ impl ProgramSigner {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(&self.program);
         command.env(KEYS_VARIABLE, keys).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        command.env(SESSION_VARIABLE, self.session().as_str());
         // With our own standard error, a child of a killed script would keep our caller waiting for its end.
         command.stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| self.start_failure(&error))?;

@@ -92,7 +92,7 @@ impl WalletSource {
     }
 
     pub(super) fn signer(&self, output: Output) -> Option<ProgramSigner> {
-        self.signer.clone().map(|program| ProgramSigner { program, output })
+        self.signer.clone().map(|program| ProgramSigner::new(program, output))
     }
 
     /// Unlocks a keystore, and returns the wallet with its passphrase.

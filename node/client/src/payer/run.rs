@@ -107,7 +107,7 @@ impl Wallet {
             End::Draft(transaction) => {
                 let mut draft = self.draft_of(vec![transaction]);
                 draft.remarks.deadline_ms = Some(order.deadline_ms).filter(|deadline_ms| *deadline_ms < u64::MAX);
-                draft.sign(order.validator.as_slice());
+                draft.sign_unchecked(order.validator.as_slice());
                 Ok(draft)
             }
             End::Paid(paid) => Err(Error::AlreadyPaid(paid.txid)),
@@ -122,10 +122,9 @@ impl Wallet {
     }
 
     pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {
-        let name = Some(self.chain.genesis().name.clone());
-        let remarks = Remarks { name, keystore: self.keystore.clone(), deadline_ms: None };
+        let remarks = Remarks { keystore: self.keystore.clone(), deadline_ms: None };
         #[cfg_attr(target_family = "wasm", expect(unused_mut, reason = "the JavaScript package has no groups"))]
-        let mut draft = Draft::new(self.chain.network().kind, self.chain.network().genesis_hash, transactions, remarks);
+        let mut draft = Draft::new(self.chain.genesis(), self.chain.network().genesis_hash, transactions, remarks);
         #[cfg(not(target_family = "wasm"))]
         if let Some(group) = &self.keys.group {
             draft.name_members(group);

@@ -1,6 +1,11 @@
 //! Transactions that await signatures. A draft travels as a small JSON file between a wallet that
 //! knows the coins and machines that hold keys.
+//!
+//! Whoever wrote the file may lie. Signatures cover the transactions and the genesis hash, and that hash covers the
+//! network's description, which the file carries. Nothing else in it can be checked.
 
+use super::build::BuildError;
+use super::sign::fee_limit_of_all;
 use crate::Error;
 use crate::rpc::from_hex;
 use serde::{Deserialize, Serialize};
@@ -8,7 +13,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
+use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::group::{ABSENT, Entry, member_digest, slot_count};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey, Signature, SignatureCheck, verify};
@@ -20,6 +27,8 @@ const VERSION: u32 = 1;
 const VERSION_GROUPS: u32 = 2;
 /// Whether this build reads the drafts of groups. The JavaScript package has no room for that.
 const HAS_GROUPS: bool = cfg!(not(target_family = "wasm"));
+/// Number of genesis outputs up to which a file describes its network. A relaunched one may have millions.
+const DESCRIBED_OUTPUTS_MAX: usize = 4_096;
 
 /// Transactions with some or all of their signatures. Inputs state their amounts, so a signer can
 /// show the fee without a node.
@@ -29,15 +38,17 @@ const HAS_GROUPS: bool = cfg!(not(target_family = "wasm"));
 pub struct Draft {
     network: NetworkKind,
     genesis: GenesisHash,
+    /// The description whose hash is `genesis`. Releases up to 0.7.0 neither write nor keep one.
+    description: Option<Genesis>,
     transactions: Vec<Transaction>,
     pub(crate) remarks: Remarks,
+    /// Whether to submit it even if that halts the chain. No file can say so.
+    pub(crate) may_halt: bool,
 }
 
 /// Statements of the drafting wallet. No signature covers them, and earlier releases drop them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Remarks {
-    /// The network's name.
-    pub(crate) name: Option<String>,
     /// The file of the drafting wallet, unless it is the default one.
     pub(crate) keystore: Option<String>,
     /// The deadline of the request, in milliseconds since 1970 UTC.
@@ -49,6 +60,8 @@ struct Stored {
     draft: u32,
     network: NetworkKind,
     genesis: GenesisHash,
+    /// Canonical bytes of the genesis, in hexadecimal.
+    description: Option<String>,
     /// Canonical bytes in hexadecimal, with zeros for each missing signature.
     transactions: Vec<String>,
     #[serde(flatten)]
@@ -74,16 +87,19 @@ fn version_for(transactions: &[Transaction]) -> u32 {
 }
 
 impl Draft {
-    pub(crate) const fn new(
-        network: NetworkKind,
-        genesis: GenesisHash,
-        transactions: Vec<Transaction>,
-        remarks: Remarks,
-    ) -> Self {
-        Self { network, genesis, transactions, remarks }
+    /// Returns a draft for the network `genesis`, whose hash is `hash`.
+    pub(crate) fn new(genesis: &Genesis, hash: GenesisHash, transactions: Vec<Transaction>, remarks: Remarks) -> Self {
+        let description = (genesis.outputs.len() <= DESCRIBED_OUTPUTS_MAX).then(|| genesis.clone());
+        Self { network: genesis.network, genesis: hash, description, transactions, remarks, may_halt: false }
     }
 
-    /// Returns the kind of network, which only decides how addresses are shown.
+    /// Returns the network's description, if the file has one. Its hash is that which gets signed.
+    #[must_use]
+    pub const fn description(&self) -> Option<&Genesis> {
+        self.description.as_ref()
+    }
+
+    /// Returns the kind of network. Without a [`description`](Self::description), it is only the file's claim.
     #[must_use]
     pub const fn network(&self) -> NetworkKind {
         self.network
@@ -155,8 +171,43 @@ impl Draft {
         }
     }
 
-    /// Adds the signatures of those `keys` that the transactions need. It checks nothing else.
-    pub fn sign(&mut self, keys: &[SecretKey]) {
+    /// Returns the sum of all fees.
+    #[must_use]
+    pub fn fee(&self) -> Amount {
+        Amount::checked_sum(self.transactions.iter().filter_map(|one| one.body.fee())).unwrap_or(Amount(u64::MAX))
+    }
+
+    /// Adds the signatures of those `keys` that the transactions need. Take `genesis` from your own settings, and check
+    /// the outputs of all [`transactions`](Self::transactions) first.
+    ///
+    /// # Errors
+    /// The draft is for another network than `genesis`, or all its fees together exceed `max_fee`. The default of that is
+    /// ten times the lowest fees, and at least 0.1 TIME.
+    pub fn sign(&mut self, keys: &[SecretKey], genesis: GenesisHash, max_fee: Option<Amount>) -> Result<(), Error> {
+        self.check_network(genesis)?;
+        self.check_fee(max_fee)?;
+        self.sign_unchecked(keys);
+        Ok(())
+    }
+
+    pub(crate) fn check_network(&self, expected: GenesisHash) -> Result<(), Error> {
+        if self.genesis == expected {
+            return Ok(());
+        }
+        Err(Error::input(format!("the payment is for the network {}, not {expected}", self.genesis)))
+    }
+
+    /// Fails if all fees together are above the limit. With one for each transaction, a long file could burn any sum.
+    pub(crate) fn check_fee(&self, max_fee: Option<Amount>) -> Result<(), BuildError> {
+        let max = max_fee.unwrap_or_else(|| fee_limit_of_all(&self.transactions));
+        let fee = self.fee();
+        let first_outputs = self.transactions.iter().filter_map(|one| Some(one.body.outputs.first()?.amount));
+        let paid = Amount::checked_sum(first_outputs).unwrap_or(Amount(u64::MAX));
+        if fee > max { Err(BuildError::FeeTooHigh { paid, fee, max }) } else { Ok(()) }
+    }
+
+    /// Signs a draft that this process has made or checked.
+    pub(crate) fn sign_unchecked(&mut self, keys: &[SecretKey]) {
         self.sign_with(|signer, digest| keys.iter().find(|key| key.public() == *signer).map(|key| key.sign(digest)));
     }
 
@@ -191,6 +242,7 @@ impl fmt::Display for Draft {
             draft: version_for(&self.transactions),
             network: self.network,
             genesis: self.genesis,
+            description: self.description.as_ref().map(|genesis| hex::encode(encode(genesis))),
             transactions,
             remarks: self.remarks.clone(),
         };
@@ -203,7 +255,7 @@ impl FromStr for Draft {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let damaged = || Error::input("this is not a payment file of --unsigned, or it is damaged");
-        let Stored { draft, network, genesis, transactions, remarks } =
+        let Stored { draft, network, genesis, description, transactions, remarks } =
             serde_json::from_str(text).map_err(|_| damaged())?;
         let newest = if HAS_GROUPS { VERSION_GROUPS } else { VERSION };
         if !(VERSION..=newest).contains(&draft) {
@@ -218,7 +270,13 @@ impl FromStr for Draft {
         };
         let transactions: Option<Vec<_>> = transactions.iter().map(|text| from_hex(text).filter(is_sound)).collect();
         let transactions = transactions.filter(|all| !all.is_empty()).ok_or_else(damaged)?;
-        let mut draft = Self { network, genesis, transactions, remarks };
+        let description = description.map(|text| from_hex::<Genesis>(&text).ok_or_else(damaged)).transpose()?;
+        if description.as_ref().is_some_and(|described| described.hash() != genesis || described.network != network) {
+            return Err(Error::input(
+                "the payment file names another network than it is for, so it was altered; draft it again with --unsigned",
+            ));
+        }
+        let mut draft = Self { network, genesis, description, transactions, remarks, may_halt: false };
         if HAS_GROUPS && version_for(&draft.transactions) == VERSION_GROUPS {
             draft.sign_with(|_, _| None); // drops the damaged signatures of members
         }
@@ -236,7 +294,13 @@ mod tests {
         let phrase = crate::wallet::Phrase::from_entropy(crate::networks::DEV_ENTROPY).unwrap();
         let keys = phrase.keys(draft.network(), 0, 0..10);
         assert_eq!(draft.missing().len(), 1);
-        draft.sign(&keys);
+        let genesis = draft.genesis();
+        assert!(draft.sign(&keys, GenesisHash([7; 32]), None).unwrap_err().to_string().contains("for the network"));
+        let mut twice = Draft { transactions: [draft.transactions(); 2].concat(), ..draft.clone() };
+        let refusal = twice.sign(&keys, genesis, Some(draft.fee()));
+        assert!(matches!(refusal, Err(Error::Build(BuildError::FeeTooHigh { .. }))));
+        assert!(!draft.has_signatures() && !twice.has_signatures());
+        draft.sign(&keys, genesis, Some(draft.fee())).unwrap();
         assert!(draft.to_string().parse::<Draft>().unwrap().missing().is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Reads a public key as other programs write it: PEM, DER, an OpenSSH line or hexadecimal.
+//! Reads a public key as other programs write it: PEM, DER, an OpenSSH line, or hexadecimal after `public:`.
 
 use crate::text::{clean_text, decode};
 use base64::Engine;
@@ -11,12 +11,20 @@ use timecoin_protocol::keys::PublicKey;
 const DER_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 /// The bytes before the key in the second word of an OpenSSH line (RFC 8709).
 const SSH_PREFIX: &[u8] = b"\0\0\0\x0bssh-ed25519\0\0\0\x20";
+/// The word before a key in hexadecimal. Bare digits are also the format of secret keys, and one in sixteen of those is a
+/// valid public key, which would be copied into wallets and payments.
+const HEXADECIMAL_MARK: &str = "public:";
 
 /// The reason why a file gives no key. No message quotes the file, which may hold a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PublicKeyError {
-    #[error("this is no public key as PEM, DER, an OpenSSH line or 64 hexadecimal digits")]
+    #[error("this is no public key as PEM, DER, an OpenSSH line, or `public:` and 64 hexadecimal digits")]
     Unreadable,
+    #[error(
+        "64 digits alone may be a secret key, such as a validator.key; if you know that they are a public one, write \
+         `public:` before them"
+    )]
+    Unmarked,
     #[error("this is a secret key; give its public key, as from `openssl pkey -pubout` or `ssh-keygen -y`")]
     Secret,
     #[error("this is a key of another kind than Ed25519")]
@@ -80,10 +88,12 @@ fn from_text(text: &str) -> Result<[u8; 32], PublicKeyError> {
 
 /// Reads digits in either case, also after `0x`, or with the colons and line breaks of OpenSSL's `-text`.
 fn from_hexadecimal(text: &str) -> Result<[u8; 32], PublicKeyError> {
-    let digits = without_blanks(text).replace(':', "").to_ascii_lowercase();
+    let digits = without_blanks(text).to_ascii_lowercase();
+    let marked = digits.strip_prefix(HEXADECIMAL_MARK);
+    let digits = marked.unwrap_or(&digits).replace(':', "");
     let mut key = [0; 32];
     hex::decode_to_slice(digits.trim_start_matches("0x"), &mut key).map_err(|_| PublicKeyError::Unreadable)?;
-    Ok(key)
+    if marked.is_some() { Ok(key) } else { Err(PublicKeyError::Unmarked) }
 }
 
 fn without_blanks(text: &str) -> String {
@@ -114,9 +124,11 @@ mod tests {
     fn every_spelling_of_a_key_in_every_encoding_gives_that_key() {
         for seed in 0..20 {
             let key = SecretKey::from_seed(&[seed; 32]).public();
-            let colons = key.0.map(|byte| format!("{byte:02X}")).join(":");
+            let colons = format!("public:\n{}", key.0.map(|byte| format!("{byte:02X}")).join(":"));
             let restricted = format!("no-pty {}", ssh(key));
-            for text in [pem(key), ssh(key), restricted, key.to_string(), format!(" \"0x{key}\"\n"), colons] {
+            for text in
+                [pem(key), ssh(key), restricted, format!("public:{key}"), format!(" \"Public: 0x{key}\"\n"), colons]
+            {
                 let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
                 let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
                 for bytes in [text.as_bytes(), windows.as_bytes(), &utf16] {
@@ -138,16 +150,17 @@ mod tests {
             (ssh(key).repeat(2), PublicKeyError::Several),
             ("ssh-rsa AAAAB3NzaC1yc2EA".to_owned(), PublicKeyError::OtherKind),
             ("sk-ssh-ed25519@openssh.com AAAAGnNr".to_owned(), PublicKeyError::Fido),
-            ("00".repeat(32), PublicKeyError::Invalid),
-            (format!("01{}", "00".repeat(31)), PublicKeyError::Invalid),
+            (format!("public:{}", "00".repeat(32)), PublicKeyError::Invalid),
+            (format!("public:01{}", "00".repeat(31)), PublicKeyError::Invalid),
         ] {
             assert_eq!(parse_public_key(text.as_bytes()), Err(error), "{text}");
         }
     }
 
     #[test]
-    fn most_secret_keys_in_hexadecimal_are_not_taken_for_public_ones() {
-        let seeds = (0..=u8::MAX).map(|number| crate::order::digest(&number));
-        assert!(seeds.filter(|seed| parse_public_key(seed.as_bytes()).is_ok()).count() < 32);
+    fn no_secret_key_in_hexadecimal_is_taken_for_a_public_one() {
+        for seed in (0..=u8::MAX).map(|number| crate::order::digest(&number)) {
+            assert_eq!(parse_public_key(seed.as_bytes()), Err(PublicKeyError::Unmarked));
+        }
     }
 }

@@ -24,6 +24,13 @@ pub fn fee_limit(bytes: usize, new_outputs: usize) -> Amount {
     fee_ceiling(RuleSet::NEWEST.limits().fee_at(FEE_RATE_MIN, bytes, new_outputs))
 }
 
+/// Returns the default limit for the fees of several transactions together.
+pub(super) fn fee_limit_of_all(transactions: &[Transaction]) -> Amount {
+    let limits = RuleSet::NEWEST.limits();
+    let lowest = transactions.iter().map(|one| limits.fee_at(FEE_RATE_MIN, one.encoded_len(), one.body.new_outputs()));
+    fee_ceiling(Amount::checked_sum(lowest).unwrap_or_default())
+}
+
 /// The fees that a wallet pays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fees {

@@ -32,7 +32,7 @@ fn group_of(need: usize, numbers: impl IntoIterator<Item = u16>) -> Group {
 fn found(net: &Net, need: usize, numbers: impl IntoIterator<Item = u16>) -> String {
     let mut line = format!("wallet group team.json --network devnet --need {need}");
     for number in numbers {
-        std::fs::write(net.path(&format!("{number}.pub")), key(number).public().to_string()).unwrap();
+        std::fs::write(net.path(&format!("{number}.pub")), format!("public:{}", key(number).public())).unwrap();
         line.push_str(&format!(" {number}.pub"));
     }
     net.cli(&line).ok();
@@ -149,12 +149,13 @@ fn members_that_are_repeated_groups_no_keys_or_of_small_order_are_refused() {
     let address = found(&net, 2, MEMBERS);
     let group = |rest: &str| net.cli(&format!("wallet group other.json --network devnet {rest}"));
     for (content, cause) in [
-        (key(11).public().to_string().to_uppercase(), "11.pub and bad.pub have the same key"),
+        (format!("public:{}", key(11).public()).to_uppercase(), "11.pub and bad.pub have the same key"),
         (std::fs::read_to_string(net.path("team.json")).unwrap(), "the key of a group"),
-        (group_of(1, MEMBERS).key().to_string(), "the key of a group"),
-        ("00".repeat(32), "no secret key has this public key"),
-        ("02".repeat(32), "no secret key has this public key"),
+        (format!("public:{}", group_of(1, MEMBERS).key()), "the key of a group"),
+        (format!("public:{}", "00".repeat(32)), "no secret key has this public key"),
+        (format!("public:{}", "02".repeat(32)), "no secret key has this public key"),
         (address.clone(), "no public key"),
+        (key(14).public().to_string(), "may be a secret key"),
     ] {
         std::fs::write(net.path("bad.pub"), content).unwrap();
         group("--need 2 11.pub 12.pub bad.pub").fails_with(cause);

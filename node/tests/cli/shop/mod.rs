@@ -32,6 +32,7 @@ mod signers;
 mod skipping;
 mod stake;
 mod succession;
+mod summaries;
 mod sweeps;
 mod traffic;
 mod trust;

@@ -41,7 +41,7 @@ fn a_watch_only_wallet_pays_through_a_signer_without_a_node() {
     let asked = cold("sign pay.json");
     assert!(
         asked.err.contains(&shop)
-            && ["5 TIME to others, fee 0.0001", r#" TIME, memo "rent""#, "which the file calls"]
+            && ["5 TIME to others, fee 0.0001", r#"memo "rent" (unchecked)"#, ", a devnet"]
                 .iter()
                 .all(|part| asked.err.contains(part)),
         "{}",
@@ -75,9 +75,9 @@ fn a_cold_wallet_bonds_for_a_validator_key_that_it_never_meets() {
     let (cold, file) = (cold_wallet(&net), "net/node-2/validator.key");
     let validator = read_key(&net.path(file)).unwrap().public();
     hot(&net, &format!("bond 1000 --validator {validator} --unsigned bond.json")).ok();
-    assert!(
-        cold("sign bond.json --yes").ok().err.contains(&format!("this wallet, bond for the validator {validator}"))
-    );
+    let shown = cold("sign bond.json --yes").ok().err;
+    assert!(shown.contains(&format!("{:48}1000\n bond for key {validator}\n", "this wallet")), "{shown}");
+    assert!(shown.contains("\n0 TIME to others") && shown.contains("\nbonds 1000 TIME\n"), "{shown}");
     hot(&net, "submit bond.json").fails_with(&validator.to_string());
     let consent =
         |file: &str| run(&mut time_cli(net.home.path(), &format!("sign bond.json --yes --validator-key {file}")));

@@ -1,6 +1,7 @@
 //! `--signer PROGRAM`, with the shipped signers and with programs that fail.
 
 use crate::page::{scripts, section};
+use crate::remedies::site::command_in;
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, key, owner, time_cli};
 use serde_json::{Value, json};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -67,6 +68,105 @@ pub fn start_agent_and_token(net: &Net, names: &str) -> Process {
     agent
 }
 
+/// Runs a script at a terminal, which must succeed. Types `pin` whenever it is asked for, and returns how often.
+fn at_terminal(net: &Net, script: &str, pin: &str) -> usize {
+    let typist = r#"
+import os, pty, re, sys
+child, terminal = pty.fork()
+if not child:
+    os.execvp("bash", ["bash", "-euc", os.environ["SCRIPT"]])
+asked, text = 0, b""
+try:
+    while read := os.read(terminal, 65536):
+        text += read
+        if re.search(rb"PIN[^\n]*: $", text):
+            asked, text = asked + 1, b""
+            os.write(terminal, os.environ["TYPED"].encode() + b"\n")
+except OSError:
+    pass
+print(asked)
+sys.exit(text.decode() if os.waitpid(child, 0)[1] else 0)"#;
+    let mut python = shell(net, "python3 -c \"$TYPIST\"");
+    python.env("TYPIST", typist).env("SCRIPT", script).env("TYPED", pin).env_remove("PKCS11_PIN");
+    run(&mut python).first_line().parse().unwrap()
+}
+
+#[test]
+fn a_pin_goes_only_to_the_token_with_the_key_and_is_typed_once_for_a_file() {
+    if !has_programs(&TOKEN_PROGRAMS) {
+        return;
+    }
+    let net = Net::new();
+    symlink(SIGNERS, net.path("signers")).unwrap();
+    let _agent = start_agent_and_token(&net, "unused");
+    let second = "softhsm2-util --init-token --free --label other --pin 4321 --so-pin 5678
+        pkcs11-tool --module $PKCS11_MODULE --token-label other --login --pin 4321 --keypairgen --key-type EC:edwards25519 --id 01";
+    sh(&net, second).ok();
+    // One of the two is not the first token.
+    for (label, pin) in [("money", "1234"), ("other", "4321")] {
+        let import = format!(
+            "pkcs11-tool --module $PKCS11_MODULE --token-label {label} --read-object --type pubkey --id 01 -o {label}.pem
+            PKCS11_PIN={pin} time-cli --keystore {label}.json --signer signers/pkcs11.py wallet import --network devnet \
+            --public-key {label}.pem"
+        );
+        sh(&net, &import).ok();
+    }
+
+    net.cli("wallet group team.json --network devnet --need 2 money.pem other.pem").ok();
+    net.send(RICH, &net.cli("--keystore team.json address").first_line(), "100");
+    until("rule set 4", || net.call("getblockchaininfo", json!([]))["rules"]["set"] == 4);
+    let rows: String = (0..600).map(|row| format!("{},0.01\n", net.address(100 + row))).collect();
+    std::fs::write(net.path("list.csv"), rows).unwrap();
+    net.cli("--keystore team.json send-many list.csv --id list --yes --unsigned pay.json").ok();
+    let sign = "time-cli --signer signers/pkcs11.py sign pay.json --yes";
+    let refused = sh(&net, sign);
+    let choice = command_in(&refused.err, "PKCS11_TOKEN=money");
+    refused.fails_with("several tokens");
+    assert!(sh(&net, &format!("{choice} {sign}")).ok().err.contains("3 transactions"));
+    assert_eq!(at_terminal(&net, sign, "4321"), 1);
+    net.cli("--keystore team.json submit pay.json").ok();
+    let tokens = sh(&net, "pkcs11-tool --module $PKCS11_MODULE --list-token-slots").ok().out;
+    assert!(!tokens.contains("count low"), "{tokens}");
+}
+
+/// The `python3` of macOS and of RHEL 9 is 3.9, which fails at `bytes | None` unless annotations are left unevaluated.
+#[test]
+fn the_shipped_signers_have_the_syntax_of_python_3_9() {
+    if !has_programs(&["python3"]) {
+        return;
+    }
+    let check = "import ast, sys; text = open(sys.argv[1]).read(); ast.parse(text, feature_version=(3, 9)); \
+        assert 'from __future__ import annotations' in text";
+    for name in ["pkcs11.py", "ssh_agent.py"] {
+        run(command("python3").env("PATH", installed_path()).args(["-c", check, &format!("{SIGNERS}/{name}")])).ok();
+    }
+}
+
+#[test]
+fn a_file_cannot_pass_its_network_off_as_another() {
+    let Some(net) = with_device() else { return };
+    device(&net, "send $PAYEE 1 --unsigned pay.json").ok();
+    let mut file: Value = serde_json::from_slice(&std::fs::read(net.path("pay.json")).unwrap()).unwrap();
+    let sign = |file: &Value, options: &str| {
+        std::fs::write(net.path("forged.json"), file.to_string()).unwrap();
+        sh(&net, &format!("time-cli --signer ./signer sign forged.json --yes {options}"))
+    };
+    let shown = sign(&file, "").ok().err;
+    assert!(shown.contains(&net.address(SHOP)) && shown.ends_with(", a devnet\n"), "{shown}");
+    (file["network"], file["name"]) = (json!("testnet"), json!("rehearsal"));
+    sign(&file, "").fails_with("it was altered");
+
+    file["description"].take();
+    let shown = sign(&file, "--genesis $HASH").ok().err;
+    assert!(["time1", "testnet", "rehearsal"].iter().all(|claim| !shown.contains(claim)), "{shown}");
+    assert!(shown.contains(&net.address(SHOP)[5..40]) && shown.contains("may be REAL MONEY"), "{shown}");
+    for options in ["--keystore device.json", "--genesis net/genesis.toml"] {
+        sign(&file, options).fails_with("is for Devnet, and the file says Testnet");
+    }
+    device(&net, "send $PAYEE 1 --unsigned new.json").ok();
+    device(&net, "sign new.json --yes").ok();
+}
+
 #[test]
 fn the_manual_pays_with_keys_in_ssh_agent_and_in_a_token() {
     if !has_programs(&TOKEN_PROGRAMS) {
@@ -85,9 +185,13 @@ fn the_manual_pays_with_keys_in_ssh_agent_and_in_a_token() {
     assert_eq!(net.money(&net.address(SHOP)), 10 * TIME);
 
     let by_token = "time-cli --keystore token.json --signer signers/pkcs11.py send $PAYEE 1 --id a";
-    sh(&net, &format!("PKCS11_PIN=0000 {by_token}")).fails_with("CKR_PIN_INCORRECT");
     sh(&net, &format!("PKCS11_PIN= setsid --wait {by_token}")).fails_with("there is no terminal; set PKCS11_PIN");
-    sh(&net, &format!("PKCS11_TOKEN=other {by_token}")).fails_with("No slot with token named");
+    sh(&net, &format!("PKCS11_TOKEN=other {by_token}")).fails_with("no token has a wanted key");
+    sh(&net, &format!("PKCS11_PIN=0000 {by_token}")).fails_with("CKR_PIN_INCORRECT");
+    let refused = sh(&net, by_token);
+    let login = command_in(&refused.err, "pkcs11-tool");
+    refused.fails_with("PKCS11_PIN was not tried");
+    assert_eq!(at_terminal(&net, &login, "1234"), 1);
     sh(&net, &format!("PKCS11_TOKEN=money {by_token}")).ok();
     let by_agent = "time-cli --keystore agent.json --signer signers/ssh_agent.py send $PAYEE 1 --id a";
     sh(&net, &format!("ssh-add -d money; {by_agent}")).fails_with("add it with ssh-add");
@@ -151,7 +255,13 @@ fn a_signer_that_cannot_start_or_does_not_fit_the_wallet_gets_advice() {
     net.cli(&format!("--signer ./signer send {} 1", net.address(SHOP))).fails_with("has its own keys");
 
     let import = |rest: &str| sh(&net, &format!("time-cli --keystore new.json wallet import --network devnet {rest}"));
-    std::fs::write(net.path("other.pub"), key(ANN).public().to_string()).unwrap();
+    // These digits are both a valid public key and a secret one.
+    let digits = key(ANN).public().to_string();
+    std::fs::write(net.path("other.pub"), &digits).unwrap();
+    let refused = import("--public-key other.pub --signer ./signer");
+    assert!(!refused.err.contains(&digits) && !net.path("new.json").exists(), "{}", refused.err);
+    refused.fails_with("write `public:` before them");
+    std::fs::write(net.path("other.pub"), format!("public:{digits}")).unwrap();
     import("--public-key other.pub --signer ./signer").fails_with("holds another key");
     import("--public-key device.key").fails_with("this is a secret key");
     assert!(import("--public-key other.pub").ok().err.contains("small sum"));
