@@ -34,6 +34,8 @@ mod balance;
 mod chain;
 mod error;
 pub mod exit;
+#[cfg(not(target_family = "wasm"))]
+mod forecast;
 mod funded;
 pub mod history;
 pub mod host;

@@ -91,7 +91,7 @@ impl Chain {
     ///
     /// # Errors
     /// [`Error::Rejected`] if another transaction is proven to have spent its coins, and
-    /// [`Error::NotFinal`] if nothing is proven.
+    /// [`Error::NotFinal`] if nothing is proven. A bond or a withdrawal that would halt the chain is not sent.
     pub async fn send(
         &self,
         transaction: &Transaction,
@@ -99,6 +99,7 @@ impl Chain {
         wait: Duration,
     ) -> Result<Paid, Error> {
         self.ensure_current()?;
+        Box::pin(self.refuse_halt(std::slice::from_ref(transaction))).await?;
         match self.settle(transaction, std::slice::from_ref(transaction), max_fee, wait).await? {
             Settled::Paid(paid) => Ok(paid),
             Settled::Defeated(winner) => Err(rejected(transaction.txid(), &winner)),

@@ -16,19 +16,20 @@ use super::source::WalletSource;
 use crate::account::{fee_rate, limits};
 use crate::cli::output::Output;
 use crate::exit::Exit;
+use crate::forecast::{Changes, Forecast, Listed};
 use crate::wallet::{BuildError, check_fee, fee_limit, format_time, read_address, read_key, unsigned, withdrawal};
-use crate::{Chain, Error, Observer, Order, Wallet};
+use crate::{Chain, Error, Order, Wallet};
 use clap::Args;
-use listed::{Listed, bonds_of, holders};
+use listed::{bonds_of, holders};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::transaction::{Input, Lock};
-use weight::{Remaining, Terms};
+use timecoin_protocol::transaction::{Input, Lock, Transaction};
+use weight::Terms;
 
 /// Arguments of `bond`.
 #[derive(Clone, Debug, Args)]
@@ -79,7 +80,7 @@ impl BondArgs {
 /// Prints the warnings about a new bond, and returns the validators before it.
 async fn warn(wallet: &Wallet, key: PublicKey, amount: Amount, output: Output) -> Result<Vec<Listed>, Error> {
     let list = Listed::all(wallet.chain()).await?;
-    let mut warnings = Terms::of(wallet.chain()).await?.warnings(&list, key, amount);
+    let mut warnings = Vec::from_iter(weight::concentration(&list, key, amount));
     warnings.extend(rewards::note(wallet, &list, key, amount).await?);
     warnings.iter().for_each(|warning| output.warn(warning));
     Ok(list)
@@ -112,23 +113,6 @@ struct Holding {
 }
 
 impl UnbondArgs {
-    /// Warns of the weights after the withdrawal, and refuses one that would halt the chain (V-8).
-    fn forecast(&self, list: &[Listed], withdrawn: &BTreeMap<PublicKey, Amount>, output: Output) -> Result<(), Error> {
-        let remaining = Remaining::after(list, withdrawn);
-        match remaining.halt() {
-            Some(text) if self.force => output.warn(&text),
-            Some(text) => {
-                return Err(Error::input(format!(
-                    "{text}. Nothing was sent. Wait until they return or their weight has faded, or first let a new key \
-                     gain weight (KEYS.md); --force withdraws anyway"
-                )));
-            }
-            None => remaining.concentration().iter().for_each(|text| output.warn(text)),
-        }
-        weight::last_validator(list, withdrawn).into_iter().for_each(|text| output.warn(text));
-        Ok(())
-    }
-
     /// Runs the command. Names all bonds first, then sends one transaction per address and
     /// validator, or more if the bonds do not fit.
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
@@ -155,11 +139,6 @@ impl UnbondArgs {
             holdings.extend(found.into_iter().map(|(validator, bonds)| Holding { key, validator, bonds }));
         }
         let holdings = select(holdings, only)?;
-        match Listed::all(chain).await {
-            Ok(list) => self.forecast(&list, &sums(&holdings), output)?,
-            Err(error) => output.warn(&format!("whether another key has voting weight is unknown: {error}")),
-        }
-        holdings.iter().for_each(|holding| holding.announce(to, chain, output));
         let mut transactions = Vec::new();
         for &Holding { key, validator, ref bonds } in &holdings {
             let lock = Lock::Unbonding { validator, owner: to.unwrap_or(Owner::from(&key)) };
@@ -170,21 +149,25 @@ impl UnbondArgs {
                 transactions.push(unsigned(body));
             }
         }
+        // Sending checks this again. But nobody should be asked to sign what would be refused.
+        if !self.force {
+            Box::pin(chain.refuse_halt(&transactions)).await?;
+        }
+        warn_of_weights(chain, &transactions, output).await;
+        holdings.iter().for_each(|holding| holding.announce(to, chain, output));
         warn_of_burning(chain, &transactions, output).await;
         if let Some(file) = file {
             file.export(&wallet, &wallet.draft_of(transactions), output).await?;
             leaving::tell_of_draft(chain, output).await;
             return Ok(Exit::Ok);
         }
-        let mut payments = Vec::new();
-        let mut printer = Printer::new(output);
+        let mut signed = Vec::new();
         for transaction in &transactions {
-            let transaction = wallet.signed(transaction, None).await?;
-            printer.sending(&transaction);
-            let paid = chain.send(&transaction, *max_fee, Duration::from_secs(*wait)).await?;
-            printer.paid(&paid);
-            payments.push(paid);
+            signed.push(wallet.signed(transaction, None).await?);
         }
+        let mut draft = wallet.draft_of(signed);
+        draft.may_halt = self.force;
+        let payments = chain.submit(&draft, Duration::from_secs(*wait), &mut Printer::new(output)).await?;
         tell_of_withdrawals(chain, &payments, output).await;
         Ok(Exit::Ok)
     }
@@ -203,14 +186,13 @@ impl Holding {
     }
 }
 
-/// Returns the sum of the holdings for each validator.
-fn sums(holdings: &[Holding]) -> BTreeMap<PublicKey, Amount> {
-    let mut sums: BTreeMap<PublicKey, Amount> = BTreeMap::new();
-    for holding in holdings {
-        let sum = sums.entry(holding.validator).or_default();
-        *sum = holding.bonds.iter().fold(*sum, |sum, bond| Amount(sum.0.saturating_add(bond.amount.0)));
-    }
-    sums
+/// Warns of the weights after some withdrawals.
+async fn warn_of_weights(chain: &Chain, transactions: &[Transaction], output: Output) {
+    let Ok(list) = Listed::all(chain).await else { return };
+    let changes = Changes::of(transactions);
+    let forecast = Forecast::after(&list, &changes, None);
+    forecast.halt().or_else(|| forecast.concentration()).iter().for_each(|text| output.warn(text));
+    weight::last_validator(&list, &changes.withdrawn).into_iter().for_each(|text| output.warn(text));
 }
 
 /// Returns the holdings for the validator `only`, or all. Fails if there are none.

@@ -36,3 +36,24 @@ pub(super) fn naming_attempt(refusal: Error, resumed: Option<&Record>) -> Error 
         (refusal, _) => refusal,
     }
 }
+
+/// Phones have no room for the forecast of the weights, so this build sends nothing that needs one.
+#[cfg(target_family = "wasm")]
+impl Chain {
+    pub(crate) async fn refuse_halt(
+        &self,
+        transactions: &[timecoin_protocol::transaction::Transaction],
+    ) -> Result<(), Error> {
+        transactions.iter().try_for_each(|transaction| refuse_stake(&transaction.body.outputs))
+    }
+
+    pub(crate) async fn refuse_halt_by(&self, outputs: &[Output]) -> Result<(), Error> {
+        refuse_stake(outputs)
+    }
+}
+
+#[cfg(target_family = "wasm")]
+fn refuse_stake(outputs: &[Output]) -> Result<(), Error> {
+    let is_plain = outputs.iter().all(|output| matches!(output.lock, Lock::Address(_)));
+    if is_plain { Ok(()) } else { Err(Error::input("send bonds and withdrawals with time-cli")) }
+}

@@ -61,7 +61,7 @@ impl Chain {
     /// Sends the transactions of a signed draft as [`send`](Self::send) does. Repeating it is safe.
     ///
     /// # Errors
-    /// The draft is for another network or lacks a signature, or `send` fails.
+    /// The draft is for another network, lacks a signature or would halt the chain, or `send` fails.
     pub async fn submit(
         &self,
         draft: &Draft,
@@ -69,7 +69,7 @@ impl Chain {
         observer: &mut impl Observer,
     ) -> Result<Vec<Paid>, Error> {
         let mut all = Vec::new();
-        for transaction in self.signed_transactions(draft)? {
+        for transaction in self.sendable(draft).await? {
             let paid = match self.submit_one(transaction, wait, observer).await? {
                 Settled::Paid(paid) => paid,
                 Settled::Defeated(winner) => return Err(rejected(transaction.txid(), &winner)),
@@ -78,6 +78,15 @@ impl Chain {
             all.push(paid);
         }
         Ok(all)
+    }
+
+    /// Returns the transactions of a draft, unless they lack a signature or would halt the chain.
+    async fn sendable<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
+        let transactions = self.signed_transactions(draft)?;
+        if !draft.may_halt {
+            Box::pin(self.refuse_halt(transactions)).await?;
+        }
+        Ok(transactions)
     }
 
     fn signed_transactions<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
@@ -297,7 +306,7 @@ impl Wallet {
         observer: &mut impl Observer,
     ) -> Result<Vec<Paid>, Error> {
         let mut all = Vec::new();
-        for transaction in self.chain.signed_transactions(draft)? {
+        for transaction in self.chain.sendable(draft).await? {
             let txid = transaction.txid();
             let is_own = |record: &Record| record.is_idle() && record.has(txid);
             let is_reserved = |record: &Record| is_own(record) && record.facts.stage == Stage::Reserved;

@@ -4,7 +4,7 @@ use super::{Client, RpcFailure};
 use serde_json::{Value, json};
 use timecoin_api::SlashedStake;
 #[cfg(not(target_family = "wasm"))]
-use timecoin_api::{ConsensusInfo, ListedMasternode, NetworkInfo, Peer};
+use timecoin_api::{ConsensusInfo, ListedMasternode, MasternodeStatus, NetworkInfo, Peer};
 use timecoin_protocol::keys::PublicKey;
 
 const VALIDATORS: &str = "masternodelist";
@@ -47,6 +47,11 @@ impl Client {
 impl Client {
     pub(crate) async fn validators(&self) -> Result<Vec<ListedMasternode>, RpcFailure> {
         self.ask(VALIDATORS, json!([])).await
+    }
+
+    /// Returns the validator key that the node runs with. The public endpoint does not tell.
+    pub(crate) async fn own_validator(&self) -> Option<PublicKey> {
+        self.ask::<MasternodeStatus>("masternodestatus", json!([])).await.ok()?.validator
     }
 
     pub(crate) async fn consensus_info(&self) -> Result<ConsensusInfo, RpcFailure> {

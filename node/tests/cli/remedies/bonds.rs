@@ -17,7 +17,7 @@ fn unbond_names_every_bond_before_it_sends_and_can_spare_other_keys() {
     site.run("for key in a b c; do timed keys --generate --validator-key $key/validator.key; done");
     site.run("time-cli bond 2000 --validator-key a/validator.key; time-cli bond 3000 --validator-key b/validator.key");
     assert!(!site.ran.err.contains("rewards"), "no other owner is concerned: {}", site.ran.err);
-    for said in ["before rule set 3, a bond gets its whole weight", "one absence stops", "full vote from epoch 2 on"] {
+    for said in ["one absence stops", "full vote from epoch 2 on"] {
         assert!(site.ran.err.contains(said), "{}", site.ran.err);
     }
     let [old, a, b] = ["my-node", "a", "b"].map(|node| site.key(node).to_string());
@@ -145,7 +145,7 @@ fn a_sole_validator_that_withdraws_too_early_is_told_to_stay_until_the_new_key_h
     site.run(COOKIE);
     site.await_presence("my-node");
     site.run("time-cli bond 1000 --validator-key new-node/validator.key");
-    assert!(site.ran.err.contains("gets a seat") && !site.ran.err.contains("before rule set 3"), "{}", site.ran.err);
+    assert!(site.ran.err.contains("gets a seat"), "{}", site.ran.err);
     site.run("time-cli unbond --validator-key my-node/validator.key");
     assert!(site.ran.err.contains("no other key has voting weight"), "{}", site.ran.err);
 

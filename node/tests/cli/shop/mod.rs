@@ -15,6 +15,7 @@ mod copies;
 mod gateway;
 mod giving_up;
 mod groups;
+mod halts;
 mod input;
 mod kills;
 mod lies;

@@ -78,6 +78,11 @@ fn an_old_mainnet_needs_a_checkpoint_and_is_followed_through_a_change_of_validat
     let old = net.cli(&format!("{line} --trust {}", checkpoint())).first_line();
 
     let _second = Process::start(net.timed(2).args(["--bootstrap", &net.peer]));
+    // Under the first rules, a bond of this size is refused until the node of its key is seen.
+    until("the second validator is connected", || {
+        net.call("masternodelist", json!([])).as_array().unwrap().iter().filter(|it| it["connected"] == true).count()
+            == 2
+    });
     net.cli(&format!("{} bond 900000000 --validator-key net/node-2/validator.key", by(RICH))).ok();
     until("the new validator votes", || {
         net.call("getvalidators", json!([]))["total_weight"].as_u64() > Some(900_000_000 * TIME)

@@ -2,9 +2,9 @@
 //!
 //! Nothing here fails a command, since a withdrawal may be urgent, or made already.
 
-use super::listed::Listed;
 use super::weight::last_validator;
 use crate::cli::output::Output;
+use crate::forecast::Listed;
 use crate::history::date;
 use crate::wallet::format_time;
 use crate::{Chain, Error, Paid};

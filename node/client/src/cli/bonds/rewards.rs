@@ -1,6 +1,7 @@
 //! Predicts the receiver of a validator's rewards: the owner of its largest bond (`SPEC.md` V-5).
 
-use super::listed::{Listed, bonds_of, holders};
+use super::listed::{bonds_of, holders};
+use crate::forecast::Listed;
 use crate::wallet::{format_time, read_address};
 use crate::{Error, Wallet};
 use timecoin_protocol::amount::Amount;
