@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_client::wallet::{Draft, PaymentRequest, Phrase};
+use timecoin_client::wallet::{BuildError, Draft, PaymentRequest, Phrase};
 use timecoin_client::watch::{Incoming, Watcher};
 use timecoin_client::{Address, Balance, Chain, Client, Error, Invoice, InvoiceState, InvoiceStatus};
 use timecoin_client::{Observer, Order, Paid, Signer, Trust, Wallet};
@@ -24,7 +24,7 @@ use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Admitted, Status};
 use timecoin_protocol::genesis::Genesis;
-use timecoin_protocol::hash::Txid;
+use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork};
@@ -148,7 +148,9 @@ async fn node_signatures(node: &Node, view: &View, payment: Transaction) -> Fall
 #[expect(dead_code, reason = "these items only have to keep their types")]
 async fn wallet_signatures(wallet: &Wallet, order: &Order, observer: &mut (impl Observer + Send)) -> Fallible {
     let _: fn(Wallet, Arc<dyn Signer>) -> Wallet = Wallet::with_signer;
-    let _ = |draft: &mut Draft| -> Result<(), Error> { draft.sign(&[], wallet.chain().network().genesis_hash, None) };
+    let _: fn(&mut Draft, &[SecretKey]) = Draft::sign;
+    let _: fn(&Draft, GenesisHash) -> Result<(), Error> = Draft::check_network;
+    let _: fn(&Draft, Option<Amount>) -> Result<(), BuildError> = Draft::check_fee;
     let _: fn(&Error) -> Option<String> = Error::hint;
     sent::<Result<Paid, Error>>(wallet.pay_observed(order, observer)).await?;
     sent::<Result<Draft, Error>>(wallet.draft(order, observer)).await?;

@@ -96,7 +96,7 @@ impl SignArgs {
                     return Err(Error::input("this wallet is no member of the group; choose another --keystore"));
                 }
                 self.approve(&draft, kind, &[Owner::from(&group.key())], output)?;
-                draft.sign_unchecked(&keys);
+                draft.sign(&keys);
             }
             (None, ..) => {
                 let keys = self.keys(&draft, source)?;
@@ -108,7 +108,7 @@ impl SignArgs {
                 }
                 let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
                 self.approve(&draft, kind, &own, output)?;
-                draft.sign_unchecked(&keys);
+                draft.sign(&keys);
             }
         }
         if self.validator_key.is_none()

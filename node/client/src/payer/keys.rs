@@ -18,7 +18,7 @@ pub trait Signer: Debug + Send + Sync {
 
 impl Signer for Vec<SecretKey> {
     fn sign<'a>(&'a self, draft: &'a mut Draft) -> Task<'a, Result<(), Error>> {
-        draft.sign_unchecked(self);
+        draft.sign(self);
         Box::pin(async { Ok(()) })
     }
 }

@@ -107,7 +107,7 @@ impl Wallet {
             End::Draft(transaction) => {
                 let mut draft = self.draft_of(vec![transaction]);
                 draft.remarks.deadline_ms = Some(order.deadline_ms).filter(|deadline_ms| *deadline_ms < u64::MAX);
-                draft.sign_unchecked(order.validator.as_slice());
+                draft.sign(order.validator.as_slice());
                 Ok(draft)
             }
             End::Paid(paid) => Err(Error::AlreadyPaid(paid.txid)),

@@ -223,7 +223,7 @@ impl Copies<'_> {
             return wallet.pay_observed(order, screen).await;
         }
         let mut draft = wallet.draft(order, screen).await?;
-        draft.sign_unchecked(&KEYS[..1]);
+        draft.sign(&KEYS[..1]);
         // The file may be submitted through a wallet that has not drafted it.
         let paid = open(process, self.machine()).await?.submit(&draft, order.wait, screen).await?.remove(0);
         if wallet.unfinished().await?.iter().any(|listed| listed.txid == paid.txid && listed.stage == Stage::Proved) {

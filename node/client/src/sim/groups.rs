@@ -104,7 +104,7 @@ impl Payout<'_> {
     /// Lets a member sign. The unsigned copy may stay in somebody's mail.
     fn sign(&mut self, file: usize, member: usize) {
         let mut draft = self.read(file);
-        draft.sign_unchecked(&self.team.keys[member..=member]);
+        draft.sign(&self.team.keys[member..=member]);
         let copy = std::mem::replace(&mut self.files[file], draft.to_string());
         self.files.extend(self.world.state().mishap("a draft was copied", 3).then_some(copy));
     }

@@ -140,7 +140,7 @@ impl Wish {
                     .inspect_err(|error| self.check_failure(world, error, &earlier));
             }
             let mut draft = wallet.draft(&order, &mut screen).await?;
-            draft.sign_unchecked(&KEYS[..2]);
+            draft.sign(&KEYS[..2]);
             Ok(wallet.submit(&draft, order.wait, &mut screen).await?.remove(0))
         };
         let returned = process.run(timeout_ms, work).await;

@@ -177,28 +177,17 @@ impl Draft {
         Amount::checked_sum(self.transactions.iter().filter_map(|one| one.body.fee())).unwrap_or(Amount(u64::MAX))
     }
 
-    /// Adds the signatures of those `keys` that the transactions need. Take `genesis` from your own settings, and check
-    /// the outputs of all [`transactions`](Self::transactions) first.
-    ///
-    /// # Errors
-    /// The draft is for another network than `genesis`, or all its fees together exceed `max_fee`. The default of that is
-    /// ten times the lowest fees, and at least 0.1 TIME.
-    pub fn sign(&mut self, keys: &[SecretKey], genesis: GenesisHash, max_fee: Option<Amount>) -> Result<(), Error> {
-        self.check_network(genesis)?;
-        self.check_fee(max_fee)?;
-        self.sign_unchecked(keys);
-        Ok(())
-    }
-
-    pub(crate) fn check_network(&self, expected: GenesisHash) -> Result<(), Error> {
+    /// Fails unless the draft is for the network that the signer's own settings name.
+    pub fn check_network(&self, expected: GenesisHash) -> Result<(), Error> {
         if self.genesis == expected {
             return Ok(());
         }
         Err(Error::input(format!("the payment is for the network {}, not {expected}", self.genesis)))
     }
 
-    /// Fails if all fees together are above the limit. With one for each transaction, a long file could burn any sum.
-    pub(crate) fn check_fee(&self, max_fee: Option<Amount>) -> Result<(), BuildError> {
+    /// Fails if all fees together are above `max_fee`. With a limit for each transaction, a long file could burn any sum.
+    /// The default is ten times the lowest fees, and at least 0.1 TIME.
+    pub fn check_fee(&self, max_fee: Option<Amount>) -> Result<(), BuildError> {
         let max = max_fee.unwrap_or_else(|| fee_limit_of_all(&self.transactions));
         let fee = self.fee();
         let first_outputs = self.transactions.iter().filter_map(|one| Some(one.body.outputs.first()?.amount));
@@ -206,8 +195,9 @@ impl Draft {
         if fee > max { Err(BuildError::FeeTooHigh { paid, fee, max }) } else { Ok(()) }
     }
 
-    /// Signs a draft that this process has made or checked.
-    pub(crate) fn sign_unchecked(&mut self, keys: &[SecretKey]) {
+    /// Adds the signatures of those `keys` that the transactions need. Of a draft from elsewhere, first check the
+    /// [network](Self::check_network), the [fees](Self::check_fee), and the outputs of all [`transactions`](Self::transactions).
+    pub fn sign(&mut self, keys: &[SecretKey]) {
         self.sign_with(|signer, digest| keys.iter().find(|key| key.public() == *signer).map(|key| key.sign(digest)));
     }
 
@@ -294,13 +284,11 @@ mod tests {
         let phrase = crate::wallet::Phrase::from_entropy(crate::networks::DEV_ENTROPY).unwrap();
         let keys = phrase.keys(draft.network(), 0, 0..10);
         assert_eq!(draft.missing().len(), 1);
-        let genesis = draft.genesis();
-        assert!(draft.sign(&keys, GenesisHash([7; 32]), None).unwrap_err().to_string().contains("for the network"));
-        let mut twice = Draft { transactions: [draft.transactions(); 2].concat(), ..draft.clone() };
-        let refusal = twice.sign(&keys, genesis, Some(draft.fee()));
-        assert!(matches!(refusal, Err(Error::Build(BuildError::FeeTooHigh { .. }))));
-        assert!(!draft.has_signatures() && !twice.has_signatures());
-        draft.sign(&keys, genesis, Some(draft.fee())).unwrap();
+        assert!(draft.check_network(GenesisHash([7; 32])).unwrap_err().to_string().contains("for the network"));
+        let twice = Draft { transactions: [draft.transactions(); 2].concat(), ..draft.clone() };
+        assert!(matches!(twice.check_fee(Some(draft.fee())), Err(BuildError::FeeTooHigh { .. })));
+        draft.check_fee(Some(draft.fee())).unwrap();
+        draft.sign(&keys);
         assert!(draft.to_string().parse::<Draft>().unwrap().missing().is_empty());
     }
 }
