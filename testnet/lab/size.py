@@ -245,7 +245,7 @@ class Trial:
         with self.running("node-1") as node:
             self.load(node, self.given.outputs, self.given.rate, 3)
             self.command("db backup pruned", "pruned and running")
-        for line in ("db repair", "db compact", "relaunch export --output=own.export"):
+        for line in ("db repair", "db compact", "relaunch export --chain-has-stopped --output=own.export"):
             self.command(line, "pruned and killed")
         payout = self.endpoints["accounts"][0]["address"]
         declare = f"genesis join --network=next --payout={payout} --host=127.0.0.1 --output=own.toml"

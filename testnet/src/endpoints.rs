@@ -96,7 +96,8 @@ impl Endpoints {
     pub fn read(file: &Path) -> Result<Self, Misuse> {
         let malformed = |reason: String| Misuse::Endpoints { file: file.to_owned(), reason };
         let text = std::fs::read_to_string(file).map_err(|error| malformed(error.to_string()))?;
-        let endpoints: Self = serde_json::from_str(&text).map_err(|error| malformed(error.to_string()))?;
+        let endpoints: Self =
+            serde_json::from_str(&text).map_err(|error| malformed(timecoin_client::text::json_fault(&error)))?;
         if endpoints.nodes.is_empty() || endpoints.nodes.iter().any(|node| node.ws.is_none()) {
             return Err(malformed("every node needs the field ws".into()));
         }
@@ -109,9 +110,10 @@ impl Endpoints {
     /// Writes the file; it holds keys, so only its owner can read it.
     ///
     /// # Errors
-    /// The file cannot be written.
+    /// The file is of another kind, or cannot be written.
     pub fn write(&self, file: &Path) -> Result<(), Failure> {
         let text = serde_json::to_vec_pretty(self).map_err(|error| Failure::io("write", file)(error.into()))?;
+        timecoin_client::wallet::check_json_kind(file, &["genesis_hash", "accounts", "nodes"])?;
         Ok(replace_private(file, &text)?)
     }
 

@@ -21,6 +21,9 @@ pub enum Misuse {
         /// The reason.
         reason: String,
     },
+    /// The directory for a run with faults holds a network.
+    #[error("{} holds a network, whose data the faults would destroy; name a new directory, or omit --dir", .0.display())]
+    Occupied(PathBuf),
     /// The directory holds a network of a different size.
     #[error("{} holds a network of {found} nodes, not {wanted}; use --nodes {found} or another directory", directory.display())]
     OtherSize {

@@ -5,6 +5,7 @@ mod chaos_cluster;
 mod containers;
 mod faucet;
 mod load_cluster;
+mod overwriting;
 mod rolling_upgrade;
 mod scale;
 mod simulation;

@@ -78,7 +78,10 @@ export interface Abortable {
 export interface ConnectOptions extends Abortable {
   /** The URL of a node, or of several. It may hold `user:password@`. */
   rpc: string | string[];
-  /** Node.js: the node's cookie file, or one entry for each URL. It is read again after a restart of the node. */
+  /**
+   * Node.js: the node's cookie file, or one entry for each URL. It is read again after a restart of the node. Its
+   * password goes only to loopback, or to a URL that names its user, like `https://shop@node.example.org`.
+   */
   cookie?: string | (string | null)[];
   /** The network's genesis hash. Without it, the first network is remembered and others are refused. */
   genesis?: string;

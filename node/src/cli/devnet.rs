@@ -12,6 +12,8 @@ use crate::platform::make_public;
 use crate::store::{HistoryAt, create_history};
 use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text};
 use libp2p::Multiaddr;
+use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use timecoin_client::networks::{DEV_ENTROPY, FUNDED};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -57,6 +59,26 @@ pub fn phrase_file(directory: &Path) -> PathBuf {
 /// Returns the directory of node `number`, from 1.
 pub fn node_directory(directory: &Path, number: usize) -> PathBuf {
     directory.join(format!("node-{number}"))
+}
+
+/// The files with secrets in the directory of a node or a network, as patterns of Git. A vote history is among them,
+/// since a checkout would restore an old one.
+pub const SECRET_FILES: [&str; 7] =
+    ["node.key", "validator.key*", "*.history", "rpc.cookie", "rpc.credentials", "mnemonic.txt", "endpoints.json"];
+
+/// Adds the patterns that it lacks to the `.gitignore` of a directory, which may be inside any repository.
+pub fn hide_from_git(directory: &Path, patterns: &[&str]) {
+    let path = directory.join(".gitignore");
+    let present = std::fs::read_to_string(&path).unwrap_or_default();
+    let missing: Vec<&str> =
+        patterns.iter().copied().filter(|pattern| !present.lines().any(|line| line == *pattern)).collect();
+    if missing.is_empty() {
+        return;
+    }
+    let separator = if present.is_empty() { "" } else { "\n" };
+    let text = format!("{separator}# Secrets of TimeCoin.\n{}\n", missing.join("\n"));
+    // The keys exist by now, so a failure must not look like theirs.
+    let _ = File::options().append(true).create(true).open(path).and_then(|mut file| file.write_all(text.as_bytes()));
 }
 
 /// The keys of one node.

@@ -9,8 +9,15 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 /// Beginnings of the commands that act on the same node as the one that failed.
-const SAME_NODE: [&str; 5] =
-    ["timed db ", "timed history show", "timed history import", "timed history create", "timed validator status"];
+const SAME_NODE: [&str; 7] = [
+    "timed db ",
+    "timed history show",
+    "timed history import",
+    "timed history create",
+    "timed relaunch export --chain-has-stopped",
+    "timed relaunch switch --accept-loss",
+    "timed validator status",
+];
 /// The health check, which also acts on the same node, but accepts only `--config`.
 const HEALTHCHECK: &str = "timed healthcheck";
 /// Beginnings of the commands that name the node's files themselves.

@@ -8,7 +8,7 @@ use super::parse::checkpoint;
 use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
-use timecoin_client::text::read_text;
+use timecoin_client::text::{json_fault, parse_toml, read_text};
 use timecoin_client::wallet::read_page_url;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::{Genesis, Params};
@@ -84,13 +84,11 @@ impl Description {
     }
 
     pub(super) fn from_toml(text: &str) -> Result<Self, String> {
-        let fields = toml::from_str(text)
-            .map_err(|error| format!("{}{}", error.to_string().trim_end(), super::toml_advice(text, &error)))?;
-        Self::from_fields(fields)
+        Self::from_fields(parse_toml(text)?)
     }
 
     fn from_json(text: &str) -> Result<Self, String> {
-        let fields = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let fields = serde_json::from_str(text).map_err(|error| json_fault(&error))?;
         Self::from_fields(fields)
     }
 

@@ -4,9 +4,12 @@
 use super::error::{ConfigError, Origin, Problem};
 use super::keys::{ENVIRONMENT_PREFIX, Key, Kind, find, nearest};
 use std::path::Path;
-use timecoin_client::text::clean_text;
+use timecoin_client::text::{clean_text, toml_advice};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+
+/// Number of problems after which the rest of a file is skipped. It is then hardly a configuration.
+const PROBLEMS_MAX: usize = 100;
 
 /// A value of a known key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,10 +105,13 @@ pub(super) fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
     let table = DeTable::parse(text).map_err(|error| ConfigError::Syntax {
         path: path.to_owned(),
         line: error.span().map_or(1, |span| line_of(text, span.start)),
-        message: format!("{}{}", error.message(), super::toml_advice(text, &error)),
+        message: format!("{}{}", error.message(), toml_advice(text, &error)),
     })?;
     let mut layer = Layer::default();
     for (section, content) in table.get_ref() {
+        if layer.problems.len() >= PROBLEMS_MAX {
+            break;
+        }
         let at = |start: usize| Origin::File { path: path.to_owned(), line: line_of(text, start) };
         let Some(keys) = content.get_ref().as_table() else {
             layer.unknown(section.get_ref(), at(section.span().start));
@@ -114,7 +120,7 @@ pub(super) fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
         if keys.is_empty() && !is_section(section.get_ref()) {
             layer.unknown(section.get_ref(), at(section.span().start));
         }
-        for (name, value) in keys {
+        for (name, value) in keys.iter().take(PROBLEMS_MAX) {
             let full = format!("{}.{}", section.get_ref(), name.get_ref());
             let origin = at(name.span().start);
             match find(&full) {
@@ -203,5 +209,30 @@ fn describe(value: &DeValue<'_>) -> String {
         DeValue::Float(digits) => digits.as_str().to_owned(),
         DeValue::Boolean(on) => on.to_string(),
         other => format!("a value of type {}", other.type_str()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_syntax_error_names_curly_quotes_backslashes_and_no_break_spaces() {
+        let read = |line: &str| super::file("config.toml".as_ref(), &format!("# “a\\b”\r\n[node]\r\n{line}\r\n"));
+        let cases = [
+            ("data_dir = “data”", "curly quotes"),
+            ("data_dir = \"data”", "curly quotes"),
+            ("data_dir = „my data“", "curly quotes"),
+            (r#"data_dir = "C:\Users\data""#, "single quotes"),
+            (r#"data_dir = "D:\""#, "single quotes"),
+            ("data_dir\u{a0}= \"data\"", "no-break space"),
+        ];
+        for (line, cause) in cases {
+            let message = read(line).unwrap_err().to_string();
+            assert!(message.starts_with("config.toml:3: ") && message.contains(cause), "{message}");
+        }
+        assert!(!read("data_dir = # “none”").unwrap_err().to_string().contains("curly"));
+        assert!(read(r"data_dir = 'C:\node\data'").unwrap().problems.is_empty());
+        // TOML accepts `\n` and `\t` as escapes, so only the path shows the mistake.
+        let fault = crate::config::values::path("".as_ref(), "C:\node\temp", false).unwrap_err();
+        assert!(fault.to_string().contains("single quotes"), "{fault}");
     }
 }

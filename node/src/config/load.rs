@@ -6,8 +6,12 @@ use super::keys::{KEYS, Key};
 use super::layers::{self, Entry, Layer, Override, Value};
 use super::settings::Settings;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use timecoin_client::text::read_text;
+
+/// Largest configuration file, in bytes. A thousand watched validators fit. Parsing can take 800 times as much.
+const FILE_BYTES_MAX: usize = 256 << 10;
 
 /// The sources of the configuration.
 #[derive(Clone, Debug, Default)]
@@ -102,7 +106,12 @@ fn all_defaults() -> String {
 }
 
 fn read_file(path: &Path) -> Result<Layer, ConfigError> {
-    let text = read_text(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
+    let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
+    let text = read_text(path).map_err(unreadable)?;
+    if text.len() > FILE_BYTES_MAX {
+        let limit = format!("it is larger than {} KiB; is it the right file?", FILE_BYTES_MAX >> 10);
+        return Err(unreadable(io::Error::new(io::ErrorKind::FileTooLarge, limit)));
+    }
     layers::file(path, &text)
 }
 

@@ -19,7 +19,6 @@ mod ports;
 mod profile;
 mod retention;
 mod settings;
-mod toml_advice;
 mod values;
 
 pub(crate) use addresses::bootstrap_list;
@@ -42,7 +41,6 @@ pub use settings::{
     ConsensusSection, LogSection, MempoolSection, MetricsSection, NetworkSection, NodeSection, RpcSection, Settings,
     ValidatorSection, WebSection,
 };
-use toml_advice::toml_advice;
 pub use values::WatchedValidator;
 pub(crate) use values::{host_name, web_origin};
 

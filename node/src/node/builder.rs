@@ -188,7 +188,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Serves RPC without a password on any address. For `timed dev`, whose money is worthless.
+    /// Serves RPC without a password on any address, with only the public methods for other machines. For `timed dev`.
     pub(crate) fn open_rpc(self) -> Self {
         Self { passwords: Passwords { are_optional: true, ..self.passwords }, ..self }
     }

@@ -86,14 +86,14 @@ fn a_history_is_created_for_a_key_that_exists_only_with_an_assurance_d_16() {
     let refused = history(&nodes[0], &["create"]);
     assert!(refused.code == 2 && refused.err.contains("--never-signed"), "{}", refused.err);
     assert!(!file(&nodes[0]).exists());
-    assert_eq!(history(&nodes[0], &["create", "--never-signed"]).code, 0);
+    assert_eq!(history(&nodes[0], &["create", "--never-signed", "--has-all-blocks"]).code, 0);
     assert_eq!(history(&nodes[0], &["show"]).json()["signing"], "enabled");
 }
 
 /// Regression test: a sole validator that was restored without its blocks began a second chain unwarned.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
+fn a_key_that_is_a_quorum_is_asked_about_blocks_that_its_node_may_lack_d_16() {
     if !timecoin_harness::has_programs(&["script"]) {
         return;
     }
@@ -103,8 +103,13 @@ fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
     node.stop("-TERM");
     let directory = network.path("node-1");
     std::fs::remove_file(file(&directory)).unwrap();
-    let by_script = history(&directory, &["create", "--never-signed"]).ok();
-    assert!(by_script.err.contains("chain ends with block"), "{}", by_script.err);
+    let in_shell = |script: &str| {
+        run(command("sh").args(["-c", script]).env("PATH", timecoin_harness::installed_path()).current_dir(&directory))
+    };
+    let by_script = in_shell("timed history create --never-signed --config config.toml");
+    assert!(by_script.code == 2 && by_script.err.contains("chain ends with block"), "{}", by_script.err);
+    assert!(!file(&directory).exists());
+    in_shell(&crate::remedies::site::command_in(&by_script.err, "timed history create")).ok();
 
     std::fs::remove_file(file(&directory)).unwrap();
     std::fs::remove_dir_all(directory.join("data")).unwrap();
@@ -119,7 +124,7 @@ fn a_key_that_is_a_quorum_is_warned_of_blocks_that_its_node_may_lack_d_16() {
 }
 
 #[test]
-fn a_key_that_needs_others_for_a_quorum_is_not_warned() {
+fn a_key_that_needs_others_for_a_quorum_is_not_asked() {
     let (_directory, nodes) = network(2);
     assert_eq!(history(&nodes[0], &["create", "--never-signed"]).ok().err, "");
 }

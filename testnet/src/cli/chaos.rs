@@ -27,7 +27,7 @@ use timecoin_node::signals::StopSignals;
 pub struct ChaosArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Directory of the network, which is kept; a temporary one if not given.
+    /// New directory for the network, which is kept; a temporary one if not given.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Duration of the load, in seconds; faults last at least as long.
@@ -69,6 +69,9 @@ impl ChaosArgs {
         let options = self.options()?;
         let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         let home = Home::new(self.dir.as_deref())?;
+        if home.path().join("genesis.toml").exists() {
+            return Err(Misuse::Occupied(home.path().to_owned()).into());
+        }
         // Needed for `setnetworkactive`, which disconnects a node.
         let settings = vec!["rpc.unsafe_methods=true".to_owned()];
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };

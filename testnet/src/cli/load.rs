@@ -172,7 +172,7 @@ impl LoadArgs {
             steps.push(Step { rate, failed, report });
         }
         if let Some(path) = &self.svg {
-            std::fs::write(path, svg(&steps)).map_err(Failure::io("write", path))?;
+            super::write_text(path, "<svg", &svg(&steps))?;
         }
         let held = search.held();
         let mut text = held.map_or_else(

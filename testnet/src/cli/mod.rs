@@ -10,9 +10,11 @@ mod up;
 use crate::failure::Failure;
 use clap::{Parser, Subcommand};
 use serde::Serialize;
+use serde_json::Value;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
+use timecoin_client::wallet::{check_json_kind, check_kind};
 use timecoin_node::exit::Exit;
 
 /// Clusters, load and simulation for TimeCoin.
@@ -95,9 +97,29 @@ fn write_report(file: Option<&Path>, value: &impl Serialize, text: &impl std::fm
         if path == Path::new(STDOUT) {
             return print(&json);
         }
-        std::fs::write(path, json).map_err(Failure::io("write", path))?;
+        // The text comes first, so that a refused file does not lose the result of a long run.
+        print(text)?;
+        return write_json(path, &json);
     }
     print(text)
+}
+
+/// Writes a JSON report. It replaces only an earlier one, which has the same fields.
+fn write_json(path: &Path, json: &str) -> Result<(), Failure> {
+    let value: Value = serde_json::from_str(json).unwrap_or_default();
+    let fields = value.get(0).unwrap_or(&value).as_object().into_iter().flat_map(|object| object.keys());
+    if path.is_file() {
+        check_json_kind(path, &fields.map(String::as_str).collect::<Vec<_>>())?;
+    }
+    std::fs::write(path, json).map_err(Failure::io("write", path))
+}
+
+/// Writes a text. It replaces only a file that begins with the same `mark`.
+fn write_text(path: &Path, mark: &str, text: &str) -> Result<(), Failure> {
+    if path.is_file() {
+        check_kind(path, |earlier| earlier.starts_with(mark))?;
+    }
+    std::fs::write(path, text).map_err(Failure::io("write", path))
 }
 
 /// Prints a result, without panicking on a closed pipe.

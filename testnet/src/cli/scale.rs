@@ -90,7 +90,7 @@ impl ScaleArgs {
 
     fn write(&self, outcomes: &[Outcome]) -> Result<(), Failure> {
         if let Some(path) = &self.svg {
-            std::fs::write(path, svg(outcomes)).map_err(Failure::io("write", path))?;
+            super::write_text(path, "<svg", &svg(outcomes))?;
         }
         let to_stdout = self.json.as_deref() == Some(Path::new("-"));
         if let Some(path) = &self.json {
@@ -99,7 +99,7 @@ impl ScaleArgs {
             if to_stdout {
                 print(&json)?;
             } else {
-                std::fs::write(path, json).map_err(Failure::io("write", path))?;
+                super::write_json(path, &json)?;
             }
         }
         if to_stdout { Ok(()) } else { print(&table(outcomes)) }

@@ -88,11 +88,12 @@ impl SimArgs {
             };
         write_report(self.scale.json.as_deref(), &life.json(), &life)?;
         if let Some(directory) = &self.receipts {
-            let genesis = ("genesis.json".to_owned(), serde_json::json!(life.genesis).to_string());
-            let receipts = (1..).zip(&life.receipts).map(|(n, receipt)| (format!("receipt-{n}.txt"), receipt.text()));
-            for (name, text) in receipts.chain([genesis]) {
-                let path = directory.join(name);
-                std::fs::write(&path, text + "\n").map_err(Failure::io("write", &path))?;
+            // Files of these names may be a real network's, so only equal ones are replaced.
+            let genesis = format!("{}\n", serde_json::json!(life.genesis));
+            super::write_text(&directory.join("genesis.json"), &genesis, &genesis)?;
+            for (number, receipt) in (1..).zip(&life.receipts) {
+                let text = receipt.text() + "\n";
+                super::write_text(&directory.join(format!("receipt-{number}.txt")), &text, &text)?;
             }
         }
         Ok(ExitCode::SUCCESS)
@@ -159,7 +160,7 @@ impl SimArgs {
                 line(&figures.to_string());
                 return Ok(());
             }
-            std::fs::write(path, figures.to_string()).map_err(Failure::io("write", path))?;
+            super::write_json(path, &figures.to_string())?;
         }
         let runs = outcome.report.runs + u64::try_from(failed.len()).unwrap_or(u64::MAX);
         line(&format!("{sets}\n{}", outcome.report));

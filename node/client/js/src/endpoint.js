@@ -7,6 +7,9 @@ import { invalid } from "./error.js";
 /** Maximum size of a response in bytes, as in `time-cli`. */
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
+/** The names of this machine, as `URL` writes them. */
+const LOOPBACK = /^((.+\.)?localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
+
 /** @param {string} credentials `user:password` */
 const basic = (credentials) => `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(credentials)))}`;
 
@@ -20,7 +23,7 @@ function split(given) {
     const url = new URL(String(given).trim().replace(/^ws/i, "http"), base);
     const credentials = url.username && decodeURIComponent(`${url.username}:${url.password}`);
     url.username = url.password = "";
-    if (/^https?:$/.test(url.protocol)) return { url: url.href, credentials };
+    if (/^https?:$/.test(url.protocol)) return { url: url.href, credentials, isLoopback: LOOPBACK.test(url.hostname) };
   } catch {
     // The message follows.
   }
@@ -50,16 +53,22 @@ async function read(response) {
 }
 
 /**
- * Returns a node's URL for messages, and the function that posts to it.
+ * Returns a node's URL for messages, and the function that posts to it. A cookie is for the user's own node, so it goes
+ * only to loopback, or to a URL that names its user and no password.
  * @param {unknown} given
  * @param {() => Promise<string>} [readCookie] It is called for each request, since each start of a node renews it.
  * @returns {{ url: string, post: Post }}
  */
 export function endpoint(given, readCookie) {
-  const { url, credentials } = split(given);
+  const { url, credentials, isLoopback } = split(given);
+  const passwordOf = async () => {
+    if (!readCookie || !(isLoopback || credentials.endsWith(":"))) return credentials;
+    const cookie = await readCookie();
+    return isLoopback || cookie.startsWith(credentials) ? cookie : credentials;
+  };
   /** @type {Post} */
   const post = async (body, signal) => {
-    const password = readCookie ? await readCookie() : credentials;
+    const password = await passwordOf();
     // The default content type, text/plain, spares browsers a preflight request.
     const headers = password ? { authorization: basic(password) } : undefined;
     // A redirection would carry the password to another server.

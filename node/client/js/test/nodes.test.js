@@ -91,3 +91,16 @@ test("paying a link takes no more round trips than with time-cli", async (t) => 
   // The end of an epoch can add one to either.
   assert.ok(Math.min(...counts.js) <= Math.min(...counts.cli), JSON.stringify(counts));
 });
+
+test("a cookie goes only to loopback, or to a URL that names its user", async (context) => {
+  const fetched = context.mock.method(globalThis, "fetch", async () => new Response("", { status: 401 }));
+  const cookie = join(directory(), "rpc.credentials");
+  writeFileSync(cookie, "shop:secret\n");
+  const own = ["127.0.0.1:1", "localhost", "[::1]", "shop@node.test"];
+  const others = ["node.test", "127.0.0.1.test", "localhost.test", "sho@node.test", "shop:guess@node.test"];
+  for (const host of [...own, ...others]) {
+    await fails(connect({ rpc: `http://${host}`, cookie, storage: directory() }), "access-denied");
+    const sent = fetched.mock.calls.at(-1).arguments[1].headers?.authorization;
+    assert.equal(sent === `Basic ${btoa("shop:secret")}`, own.includes(host), host);
+  }
+});

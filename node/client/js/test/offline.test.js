@@ -32,6 +32,7 @@ test("the phrases of BIP-39's vectors give the addresses of time-cli", async () 
     assert.deepEqual(await deriveAddresses(phrases[at], { network, count: 3 }), [first, ...further]);
   }
   await fails(deriveAddresses(phrases[0], { network: "devnet", count: 1e9 }), "invalid-input", "10000");
+  await fails(deriveAddresses(timecoin.DEV_PHRASE, { network: "mainnet" }), "invalid-input", "is public");
 });
 
 test("amounts are exact", async () => {

@@ -57,9 +57,10 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
         Error::Input(_) | Error::Build(_) | Error::Limit(_) => ("invalid-input", ""),
         Error::Io { .. } => ("storage", ""),
         Error::Receipt(_) => ("invalid-receipt", ""),
-        Error::Rpc(RpcFailure::Access { .. }) => {
-            ("access-denied", "; name its cookie file in `cookie`, or use its public endpoint")
-        }
+        Error::Rpc(RpcFailure::Access { .. }) => (
+            "access-denied",
+            "; name its cookie file in `cookie`, with USER@ in a remote `rpc`, or use its public endpoint",
+        ),
         Error::Rpc(RpcFailure::Forbidden { .. }) => ("access-denied", ""),
         Error::Rpc(RpcFailure::Refused(_) | RpcFailure::Answer { .. }) => ("refused", ""),
         Error::Rpc(_) => ("unreachable", ""),

@@ -5,6 +5,7 @@ use super::host::now_ms;
 use super::values::{self, Arguments, date, incoming, object, payee, payer_addresses, text};
 use crate::balance::ADDRESSES_MAX;
 use crate::history::income;
+use crate::networks::refuse_dev_wallet;
 use crate::text::{clean_text, is_blank};
 use crate::wallet::{ACCOUNT, PaymentRequest, Phrase, read_amount};
 use crate::watch::signature;
@@ -72,6 +73,7 @@ pub(super) fn addresses(mut arguments: Arguments) -> Result<Value, Error> {
         return Err(Error::input(format!("a wallet has {ADDRESSES_MAX} addresses")));
     }
     let keys = phrase.keys(kind, ACCOUNT, 0..count as u32);
+    keys.first().map_or(Ok(()), |key| refuse_dev_wallet(Owner::from(&key.public()), kind))?;
     Ok(keys.iter().map(|key| address_text(&Owner::from(&key.public()), kind)).collect())
 }
 

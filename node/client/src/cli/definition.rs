@@ -2,7 +2,7 @@
 
 use crate::Error;
 use crate::networks::PUBLIC_NETWORKS;
-use crate::text::read_text;
+use crate::text::{json_fault, parse_toml, read_text};
 use serde::Deserialize;
 use std::path::Path;
 use timecoin_protocol::genesis::Genesis;
@@ -34,8 +34,8 @@ impl Definition {
 
     fn parse(text: &str) -> Result<Self, String> {
         if text.trim_start().starts_with('{') {
-            return serde_json::from_str(text).map_err(|error| error.to_string());
+            return serde_json::from_str(text).map_err(|error| json_fault(&error));
         }
-        toml::from_str(text).map_err(|error| error.message().to_owned())
+        parse_toml(text)
     }
 }

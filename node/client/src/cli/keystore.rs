@@ -12,6 +12,7 @@ use crate::balance::ADDRESSES_MAX;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
 use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
+use crate::networks::refuse_dev_wallet;
 use crate::platform::lock_directory;
 use crate::system::System;
 use crate::text::read_bytes;
@@ -163,6 +164,7 @@ fn import(args: &ImportArgs, source: &WalletSource, output: Output) -> Result<Ex
         None => typed_phrase()?,
     };
     let mut wallet = UnlockedWallet::new(phrase, args.new.network.into());
+    refuse_dev_wallet(wallet.home(), wallet.network)?;
     wallet.extend_to(args.addresses.into())?;
     wallet.seal(&new_passphrase(source.passphrase_file.as_deref())?)?.create(&file)?;
     // Its first search covers all addresses.

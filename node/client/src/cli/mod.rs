@@ -39,7 +39,7 @@ mod watch;
 
 // For the commands of `timed`.
 #[doc(hidden)]
-pub use {receipt::qr_code, terminal::agrees};
+pub use {crate::platform::forbid_core_dumps, receipt::qr_code, terminal::confirm};
 
 // Released under this path.
 #[doc(hidden)]
@@ -144,6 +144,7 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
+    forbid_core_dumps();
     let mut words: Vec<OsString> = std::env::args_os().collect();
     watch::exec_last(&mut words, TimeCli::command);
     let line: TimeCli = parse_from(words);

@@ -28,7 +28,8 @@ pub struct NodeArgs {
         help_heading = "Node"
     )]
     pub rpc: Vec<String>,
-    /// The node's cookie file: DATA_DIR/rpc.cookie. Repeat it in the order of --rpc.
+    /// The node's cookie file: DATA_DIR/rpc.cookie. Repeat it in the order of --rpc. Its password goes only to
+    /// loopback, or to a URL that names its user, like https://USER@HOST.
     #[arg(long, value_name = "FILE", env = "TIME_CLI_COOKIE", global = true, help_heading = "Node")]
     pub cookie: Vec<PathBuf>,
     /// The expected network: genesis hash or genesis file [default: the one that the wallet or

@@ -8,13 +8,13 @@ use super::terminal::{read_phrase, unlock};
 use super::tries::Tries;
 use super::wallet_file::{WalletFile, recognize_created};
 use crate::journal::Journal;
-use crate::networks::{DEV_ENTROPY, FUNDED, is_disposable};
+use crate::networks::{DEV_ENTROPY, FUNDED, is_disposable, refuse_dev_wallet};
 use crate::text::clean_text;
-use crate::wallet::{ACCOUNT, Keystore, KeystoreError, Phrase, UnlockedWallet, state_beside};
+use crate::wallet::{ACCOUNT, Keystore, KeystoreError, Phrase, UnlockedWallet, read_key, state_beside};
 use crate::{Chain, Client, Error, Trust, Wallet};
 use clap::Args;
 use std::cell::RefCell;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::hash::Txid;
@@ -38,14 +38,14 @@ pub struct WalletSource {
     /// else ~/.timecoin/state].
     #[arg(long, value_name = "DIR", env = "TIME_CLI_STATE_DIR", global = true, help_heading = "Wallet")]
     pub(super) state_dir: Option<PathBuf>,
-    /// Use the accounts of `timed dev` instead of a keystore; anyone can spend from them.
+    /// Use the accounts of `timed dev` instead of a keystore, on a devnet.
     #[arg(long, global = true, help_heading = "Development", conflicts_with_all = ["keystore", "mnemonic_file", "from_key"])]
     dev: bool,
     /// File with a recovery phrase instead of a keystore; its first ten addresses are used.
     #[arg(long, value_name = "FILE", global = true, help_heading = "Development", conflicts_with_all = ["keystore", "from_key"])]
     mnemonic_file: Option<PathBuf>,
-    /// One secret key instead of a keystore. Other users of this machine can see it.
-    #[arg(long, value_name = "HEX", global = true, help_heading = "Development", conflicts_with = "keystore")]
+    /// One secret key instead of a keystore: a file with its 64 digits or, only on a devnet, the digits.
+    #[arg(long, value_name = "FILE|HEX", global = true, help_heading = "Development", conflicts_with = "keystore")]
     from_key: Option<String>,
 }
 
@@ -102,16 +102,13 @@ impl WalletSource {
 
     pub fn keys_outside_keystore(&self, network: NetworkKind) -> Result<Vec<SecretKey>, Error> {
         let phrase = match (&self.from_key, &self.mnemonic_file) {
-            (Some(text), _) => {
-                let mut seed = Zeroizing::new([0; 32]);
-                hex::decode_to_slice(clean_text(text), seed.as_mut_slice())
-                    .map_err(|_| Error::input("--from-key takes 64 hexadecimal digits"))?;
-                return Ok(vec![SecretKey::from_seed(&seed)]);
-            }
+            (Some(text), _) => return Ok(vec![given_key(text, network)?]),
             (None, Some(file)) => read_phrase(file)?,
             (None, None) => Phrase::from_entropy(DEV_ENTROPY)?,
         };
-        Ok(phrase.keys(network, ACCOUNT, 0..FUNDED))
+        let keys = phrase.keys(network, ACCOUNT, 0..FUNDED);
+        keys.first().map_or(Ok(()), |key| refuse_dev_wallet(Owner::from(&key.public()), network))?;
+        Ok(keys)
     }
 
     /// Returns the state of the wallet with this first address, unless no directory is writable.
@@ -144,7 +141,10 @@ impl WalletSource {
                         "the wallet is for {wallet:?}, the node at {url} is for {kind:?}; choose another --keystore or --rpc"
                     )));
                 }
-                Some(file) => (Vec::new(), file.home()?),
+                Some(file) => {
+                    refuse_dev_wallet(file.home()?, kind)?;
+                    (Vec::new(), file.home()?)
+                }
                 None => {
                     let keys = self.keys_outside_keystore(kind)?;
                     let home = Owner::from(&keys.first().ok_or(KeystoreError::Locked)?.public());
@@ -344,6 +344,23 @@ impl WalletSource {
         wallet.journal.others = state.others;
         Ok(wallet)
     }
+}
+
+/// Returns the key of `--from-key`. No error repeats `text`, which may be a mistyped key.
+fn given_key(text: &str, network: NetworkKind) -> Result<SecretKey, Error> {
+    if Path::new(text).exists() {
+        return Ok(read_key(Path::new(text))?);
+    }
+    let mut seed = Zeroizing::new([0; 32]);
+    hex::decode_to_slice(clean_text(text), seed.as_mut_slice())
+        .map_err(|_| Error::input("--from-key takes 64 hexadecimal digits, or a file with them"))?;
+    if network != NetworkKind::Devnet {
+        return Err(Error::input(
+            "a key on the command line works only on a devnet, since other users and the shell's history can show it. \
+             Type it into `(umask 077; cat > wallet.key)`, pass `--from-key wallet.key`, and move the money to a new wallet",
+        ));
+    }
+    Ok(SecretKey::from_seed(&seed))
 }
 
 /// Warns of a node that was not current at the connection, with the cause that the node gives.

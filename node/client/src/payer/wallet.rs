@@ -78,6 +78,7 @@ impl Wallet {
 
     fn with_keyring(chain: Chain, keys: Keyring, state: Option<&Path>) -> Result<Self, Error> {
         let home = keys.owners(1).pop().ok_or_else(|| Error::input("the wallet has no keys"))?;
+        crate::networks::refuse_dev_wallet(home, chain.network().kind)?;
         #[cfg(not(target_family = "wasm"))]
         let temporary = state.is_none().then(crate::system::temporary).transpose()?;
         #[cfg(not(target_family = "wasm"))]

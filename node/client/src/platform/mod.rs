@@ -40,6 +40,11 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
     system::create_private_directory(path)
 }
 
+/// Keeps a crash of this process from writing its memory, and so its keys, to a file or to a crash reporter.
+pub fn forbid_core_dumps() {
+    system::forbid_core_dumps();
+}
+
 /// Opens or creates a file that exists only to be locked.
 pub(crate) fn open_lock_file(path: &Path) -> io::Result<File> {
     // Windows may refuse to truncate a file that another process has locked.

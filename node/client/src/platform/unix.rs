@@ -2,7 +2,9 @@
 
 use super::{CTRL_C, Permissions};
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
-use rustix::process::{Signal, getegid, geteuid, getgroups, kill_current_process_group};
+use rustix::process::{
+    Resource, Rlimit, Signal, getegid, geteuid, getgroups, getrlimit, kill_current_process_group, setrlimit,
+};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, stdin};
@@ -16,6 +18,17 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
 /// Creates a directory that only its owner can enter, with its parents.
 pub(super) fn create_private_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).recursive(true).create(path)
+}
+
+/// Limits a core dump to one byte. With a limit of 0, Linux would still pipe it to a crash reporter.
+///
+/// `PR_SET_DUMPABLE` would do too, but would close `/proc/PID` to the user's own tools.
+pub(super) fn forbid_core_dumps() {
+    let maximum = getrlimit(Resource::Core).maximum;
+    // This fails only where the hard limit is 0.
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(1), maximum });
+    // For that case, and for reporters behind a socket, Linux can leave all memory out.
+    let _ = std::fs::write("/proc/self/coredump_filter", "0");
 }
 
 /// Returns this user's directory among the system's temporary files, if nobody else can enter it.

@@ -30,6 +30,9 @@ pub(super) fn create_private_directory(path: &Path) -> io::Result<()> {
     std::fs::create_dir_all(path)
 }
 
+/// Does nothing, since dumps are a setting of the whole system.
+pub(super) const fn forbid_core_dumps() {}
+
 /// Returns a directory among the temporary files, which are each user's own.
 pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
     let path = std::env::temp_dir().join("timecoin");

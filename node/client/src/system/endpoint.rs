@@ -1,20 +1,17 @@
 //! One node, reached by HTTP or HTTPS and by WebSocket.
-//!
-//! A cookie file is read again when its password is refused, because a node makes a new one at each
-//! start.
 
+use super::login::Login;
 use super::route::{Route, Routes};
 use super::{Sender, tunnel};
 use crate::host::Reply;
-use crate::text::{clean_text, printable, read_text, seconds};
+use crate::text::{clean_text, printable, seconds};
 use crate::{Rejection, RpcFailure};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jsonrpsee::core::{BoxError, ClientError};
 use jsonrpsee::ws_client::{HeaderMap, HeaderValue, PingConfig, WsClient, WsClientBuilder};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 use ureq::http::header::RETRY_AFTER;
 use ureq::http::{Response, Uri};
@@ -64,18 +61,11 @@ pub(super) struct Endpoint {
     routes: Routes,
     direct: Sender,
     proxied: Option<Sender>,
-    cookie: Option<PathBuf>,
-    authorization: Mutex<Option<HeaderValue>>,
+    pub(super) login: Login,
 }
 
 fn agent(proxy: Option<Proxy>, tls: TlsConfig) -> Agent {
     Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false).tls_config(tls).build().into()
-}
-
-fn basic(credentials: &[u8]) -> Option<HeaderValue> {
-    let mut value = HeaderValue::from_str(&format!("Basic {}", BASE64_STANDARD.encode(credentials))).ok()?;
-    value.set_sensitive(true);
-    Some(value)
 }
 
 /// Returns the delay in `Retry-After`, which holds seconds or a date.
@@ -107,45 +97,14 @@ impl Endpoint {
         }
         let path = uri.path_and_query().map(|path| path.as_str()).filter(|path| *path != "/").unwrap_or_default();
         let url = format!("{scheme}://{host}{path}");
-        let authorization =
-            user.and_then(|user| basic(&percent_encoding::percent_decode_str(user).collect::<Vec<_>>()));
-        let routes = Routes::new(scheme, &uri, user.is_some() || cookie.is_some());
+        // A cookie passes only with a user or to loopback, which has no proxy.
+        let routes = Routes::new(scheme, &uri, user.is_some());
+        let login = Login::new(&url, &routes.host, user, cookie);
         let direct = Sender::new(&url, None, |_| agent(None, tls_for(&url)));
         // The proxy may speak TLS although the node does not.
         let proxied =
             routes.proxy.as_ref().map(|proxy| Sender::new(&url, Some(proxy), |proxy| agent(proxy, tls_for("https"))));
-        Ok(Self {
-            url,
-            routes,
-            direct,
-            proxied,
-            cookie: cookie.map(Path::to_owned),
-            authorization: Mutex::new(authorization),
-        })
-    }
-
-    /// Returns the `Authorization` header. The cookie file is read at first, and if `is_stale`.
-    pub(super) fn authorization(&self, is_stale: bool) -> Result<Option<HeaderValue>, RpcFailure> {
-        let mut known = self.authorization.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(cookie) = &self.cookie
-            && (is_stale || known.is_none())
-        {
-            let unusable =
-                |why: &str| self.forbidden(format!("cannot use the cookie file {}: {why}", cookie.display()));
-            let text = read_text(cookie).map_err(|error| match error.kind() {
-                std::io::ErrorKind::NotFound => RpcFailure::NoCookie(cookie.clone()),
-                _ => unusable(&error.to_string()),
-            })?;
-            if !text.contains(':') || text.trim().contains(char::is_whitespace) {
-                return Err(unusable("it must hold user:password, on one line and nothing else"));
-            }
-            *known = basic(text.trim().as_bytes());
-        }
-        Ok(known.clone())
-    }
-
-    fn forbidden(&self, why: String) -> RpcFailure {
-        RpcFailure::Forbidden { url: self.url.clone(), why }
+        Ok(Self { url, routes, direct, proxied, login })
     }
 
     pub(super) fn unreachable(&self, why: impl ToString) -> RpcFailure {
@@ -203,13 +162,13 @@ impl Endpoint {
             let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX.into()).read_to_vec()?;
             Ok(Reply { status: response.status().as_u16(), retry_after: retry_after(&response), body })
         };
-        let mut reply = post(self.authorization(false)?);
+        let mut reply = post(self.login.header(false)?);
         // The node may have closed a connection that was kept for reuse.
         if matches!(reply, Err(ureq::Error::Io(_))) {
-            reply = post(self.authorization(false)?);
+            reply = post(self.login.header(false)?);
         }
-        if matches!(reply, Ok(Reply { status: 401, .. })) && self.cookie.is_some() {
-            reply = post(self.authorization(true)?);
+        if matches!(reply, Ok(Reply { status: 401, .. })) && self.login.has_cookie() {
+            reply = post(self.login.header(true)?);
         }
         Ok(reply)
     }
@@ -224,7 +183,7 @@ impl Endpoint {
         let read_files = move || {
             let needs_tls = node.url.starts_with("https") || node.routes.proxy.is_some();
             let tls = needs_tls.then(tls_for_socket).transpose();
-            Ok::<_, RpcFailure>((node.authorization(false)?, tls.map_err(|error| node.unreachable(error))?))
+            Ok::<_, RpcFailure>((node.login.header(false)?, tls.map_err(|error| node.unreachable(error))?))
         };
         let (authorization, tls) =
             tokio::task::spawn_blocking(read_files).await.map_err(|error| self.unreachable(error))??;

@@ -1,6 +1,7 @@
 //! The operating system as the wallet's [`Host`], and the constructors that depend on it.
 
 mod endpoint;
+mod login;
 mod proxy;
 mod route;
 mod sender;
@@ -152,6 +153,7 @@ impl Host for System {
 
 impl Client {
     /// A client for the node at `url`, with the user and password of a cookie file if one is given.
+    /// They go only to a loopback address, or to a URL that names the user: `https://shop@node.example.org`.
     ///
     /// # Errors
     /// The URL is malformed, or the cookie file cannot be used.
@@ -165,7 +167,7 @@ impl Client {
     /// As [`new`](Self::new).
     pub fn waiting(url: &str, cookie: Option<&Path>, wait: Duration) -> Result<Self, Error> {
         let client = Self::with_nodes([(url, cookie)], wait)?;
-        client.endpoint()?.authorization(false)?;
+        client.endpoint()?.login.header(false)?;
         Ok(client)
     }
 

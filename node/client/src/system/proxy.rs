@@ -60,7 +60,8 @@ pub(crate) fn parse(url: &str) -> Result<Proxy, &'static str> {
     proxy.build().map_err(|_| MALFORMED)
 }
 
-fn is_loopback(host: &str) -> bool {
+/// Returns whether a host, in lower case and without brackets, is this machine.
+pub(super) fn is_loopback(host: &str) -> bool {
     match host.parse::<IpAddr>() {
         Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
         Err(_) => {

@@ -2,11 +2,15 @@
 
 #[cfg(not(target_family = "wasm"))]
 mod files;
+#[cfg(not(target_family = "wasm"))]
+mod parsing;
 
 #[cfg(not(target_family = "wasm"))]
 pub use files::{TEXT_BYTES_MAX, clean_path, read_text};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use files::{decode, directory_error, read_bytes, read_bytes_within, read_from};
+#[cfg(not(target_family = "wasm"))]
+pub use parsing::{json_fault, parse_toml, toml_advice};
 
 /// Returns whether a character is white space, or invisible and often copied by accident.
 pub(crate) const fn is_blank(character: char) -> bool {

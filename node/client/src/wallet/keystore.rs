@@ -37,7 +37,7 @@ pub enum KeystoreError {
     #[error(transparent)]
     File(#[from] PrivateFileError),
     /// Not a keystore.
-    #[error("not a keystore file: {0}")]
+    #[error("not a keystore file: {}", crate::text::json_fault(.0))]
     Malformed(#[from] serde_json::Error),
     /// A newer format.
     #[error("the keystore has version {0}; this program reads version {VERSION}")]

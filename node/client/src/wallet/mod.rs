@@ -57,7 +57,8 @@ pub(crate) use payees::{Columns, read_list};
 pub(crate) use private_file::link_target;
 #[cfg(not(target_family = "wasm"))]
 pub use private_file::{
-    PrivateFileError, create_private, directory_of, read_private, read_private_text, replace_private, state_beside,
+    PrivateFileError, check_json_kind, check_kind, create_private, directory_of, read_private, read_private_text,
+    replace_private, state_beside,
 };
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use public_key::{check_public_key, parse_public_key};

@@ -82,6 +82,31 @@ pub fn replace_private(path: &Path, content: &[u8]) -> Result<(), PrivateFileErr
     sync_directory(directory_of(path)).map_err(failed("write", path))
 }
 
+/// Refuses a path whose replacement would destroy anything but an earlier file of the same kind.
+///
+/// # Errors
+/// [`PrivateFileError::Exists`]: there is something that is neither an empty file nor a text that `is_same_kind`.
+pub fn check_kind(path: &Path, is_same_kind: impl FnOnce(&str) -> bool) -> Result<(), PrivateFileError> {
+    let is_replaceable = |text: String| text.is_empty() || is_same_kind(&text);
+    // Reading a pipe would block.
+    if !path.exists() || (path.is_file() && std::fs::read_to_string(path).is_ok_and(is_replaceable)) {
+        return Ok(());
+    }
+    Err(PrivateFileError::Exists(path.to_owned()))
+}
+
+/// Checks as [`check_kind`] does, for a JSON object with these fields, or a list of such objects.
+///
+/// # Errors
+/// As [`check_kind`].
+pub fn check_json_kind(path: &Path, fields: &[&str]) -> Result<(), PrivateFileError> {
+    check_kind(path, |text| {
+        let Ok(value) = serde_json::from_str::<serde_json::Value>(text) else { return false };
+        let object = value.get(0).unwrap_or(&value);
+        !fields.is_empty() && fields.iter().all(|field| object.get(field).is_some())
+    })
+}
+
 /// Writes and syncs a temporary file with mode 0600 in the directory of `path`.
 fn write_beside(path: &Path, content: &[u8]) -> Result<tempfile::NamedTempFile, PrivateFileError> {
     let directory = directory_of(path);

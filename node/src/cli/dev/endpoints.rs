@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::wallet::{Voucher, replace_private};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+use timecoin_client::wallet::check_json_kind;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
@@ -87,6 +88,11 @@ impl Endpoints {
         }
     }
 
+    /// Refuses a file that holds anything but earlier endpoints.
+    pub fn check_replaceable(file: &Path) -> Result<(), Failure> {
+        Ok(check_json_kind(file, &["genesis_hash", "accounts", "nodes"])?)
+    }
+
     /// Writes the endpoints to a file, which is private because it contains keys.
     pub fn write(&self, file: &Path) -> Result<(), Failure> {
         let text = serde_json::to_vec_pretty(self).map_err(|error| Failure::Io {
@@ -94,6 +100,8 @@ impl Endpoints {
             path: file.to_owned(),
             source: error.into(),
         })?;
+        // The path may be that of a file of the network, which did not exist at the start.
+        Self::check_replaceable(file)?;
         Ok(replace_private(file, &text)?)
     }
 

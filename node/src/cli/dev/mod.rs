@@ -12,7 +12,7 @@ mod status;
 
 use super::STOP_GRACE;
 use super::console::{self, end_line};
-use super::devnet::{Devnet, dev_phrase};
+use super::devnet::{Devnet, SECRET_FILES, dev_phrase, hide_from_git};
 use super::failure::{Failure, Misuse};
 use super::logging;
 use super::output::Output;
@@ -111,6 +111,7 @@ impl DevArgs {
         logging::start(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
         crate::platform::allow_many_files();
         let mut signals = StopSignals::for_server().map_err(Failure::Runtime)?;
+        self.endpoints.as_deref().map(Endpoints::check_replaceable).transpose()?;
         let home = self.home()?;
         // On another thread, so that signals are heard while the disk hangs.
         let args = self.clone();
@@ -209,6 +210,7 @@ impl DevArgs {
         let devnet =
             Devnet::found(timecoin_client::networks::DEV_NAME, phrase, validators.into(), block_time, epoch_blocks);
         devnet.create(home)?;
+        hide_from_git(home, &SECRET_FILES);
         Ok(devnet)
     }
 

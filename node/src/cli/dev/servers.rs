@@ -22,7 +22,8 @@ const PORTS_FILE: &str = "ports.json";
 /// Flags for the servers.
 #[derive(Clone, Debug, Args)]
 pub struct Servers {
-    /// Address of RPC, metrics and pages; 0.0.0.0 in a container, or for a phone in this network. They ask for no password.
+    /// Address of RPC, metrics and pages; 0.0.0.0 in a container, or for a phone in this network. Other machines
+    /// get only the public RPC methods.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     host: IpAddr,
     /// Port of node 1's JSON-RPC; 0 lets the system choose [default: as last time or 24101, if

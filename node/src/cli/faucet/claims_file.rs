@@ -5,10 +5,10 @@ use crate::cli::Failure;
 use crate::clock::date;
 use crate::wallet::replace_private;
 use serde::{Deserialize, Serialize};
-use std::io::ErrorKind;
+use std::io::{Error, ErrorKind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use timecoin_client::text::read_text;
+use timecoin_client::text::{json_fault, read_text};
 use timecoin_protocol::hash::GenesisHash;
 
 #[derive(Serialize, Deserialize)]
@@ -30,7 +30,9 @@ impl ClaimsFile {
     pub(super) fn load(&self, limits: &mut Limits) -> Result<(), Failure> {
         let content = match read_text(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            text => text.and_then(|text| Ok(serde_json::from_str::<Content>(&text)?)),
+            text => text.and_then(|text| {
+                serde_json::from_str::<Content>(&text).map_err(|error| Error::other(json_fault(&error)))
+            }),
         };
         let content = content.map_err(|error| {
             let path = self.path.display();

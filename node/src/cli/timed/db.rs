@@ -41,7 +41,7 @@ pub enum DbCommand {
     Backup(BackupArgs),
     /// Return unused disk space to the system.
     Compact(FileFlags),
-    /// Remove old blocks, also on a full disk. They are gone for good.
+    /// Remove old blocks, also on a full disk. They are gone for good, so an archive refuses.
     Prune(Prune),
     /// Switch to the latest layouts, which need fewer writes. Older programs then refuse the directory.
     Migrate(FileFlags),
@@ -326,6 +326,13 @@ fn compact(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
 
 fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
     let (config, maintenance) = open(&arguments.files)?;
+    if config.archive {
+        return Err(Failure::input(format!(
+            "this node is an archive, whose old blocks no other node may have, so nothing was changed. To give the \
+             archive up, remove node.archive from its settings, and run `timed db prune --keep-epochs {}`",
+            arguments.keep_epochs.unwrap_or(EPOCHS_KEPT_MIN)
+        )));
+    }
     let retention =
         arguments.keep_epochs.map(Retention::Epochs).or(arguments.files.retention()?).ok_or(Misuse::Other(
             "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \

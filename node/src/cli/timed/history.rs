@@ -17,7 +17,7 @@ use crate::wallet::read_key;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_client::cli::agrees;
+use timecoin_client::cli::confirm;
 use timecoin_protocol::engine::Cause;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::genesis_state;
@@ -62,6 +62,10 @@ pub struct Create {
     /// counts. If that is wrong, the validator may contradict itself and be punished.
     #[arg(long)]
     never_signed: bool,
+    /// For a key that is a quorum by itself, confirm that no node or backup has a block that this node lacks
+    /// [default: ask at the terminal].
+    #[arg(long)]
+    has_all_blocks: bool,
 }
 
 /// Returns the configuration and the vote history of a validator.
@@ -113,17 +117,16 @@ impl HistoryCommand {
                 tell(&at, &head, "imported", &text, output);
                 Ok(Exit::Ok)
             }
-            Self::Create(Create { files, never_signed }) => {
+            Self::Create(Create { files, never_signed, has_all_blocks }) => {
                 let (config, at) = find(files)?;
                 if !never_signed {
                     return Err(Misuse::NotVouched.into());
                 }
                 check(&config, Candidate::Vouched(at.key), &at.current().path, output)?;
-                if let Some(warning) = fork_warning(&config, at.key) {
-                    output.warn(&warning);
-                    if !agrees("Is it certain that the network has no further blocks?") {
-                        return Err(Misuse::Other("no history was created; restore the blocks first").into());
-                    }
+                // The refusal of a history with votes needs no question.
+                let has_votes = show_history(&at)?.is_some_and(|it| it.head.voted.is_some() || it.head.is_retired);
+                if !has_votes && !has_all_blocks {
+                    confirm_blocks(&config, at.key)?;
                 }
                 vouch(&at)?;
                 let text = format!("a new vote history is at {}", at.current().path.display());
@@ -136,17 +139,31 @@ impl HistoryCommand {
     }
 }
 
-/// Returns a warning if `key` is a quorum by itself. It then needs no peer before it signs (D-18), so it
-/// could replace the blocks that this node lacks. Data that is in use or unreadable gives no warning.
-fn fork_warning(config: &NodeConfig, key: PublicKey) -> Option<String> {
+/// Asks whether the node has all blocks, if its key could replace those that it lacks.
+fn confirm_blocks(config: &NodeConfig, key: PublicKey) -> Result<(), Failure> {
+    match fork_danger(config, key) {
+        Some(danger) if !confirm(&format!("Note that {danger}.\nIs it certain that there are no further blocks?")) => {
+            Err(Failure::input(format!(
+                "no history was created, since {danger}. If there are none, run `timed history create --never-signed \
+                 --has-all-blocks`"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Describes the danger if `key` is a quorum by itself. It then needs no peer before it signs (D-18), so it could
+/// replace the blocks that this node lacks. Without readable data, the weights are those of genesis.
+fn fork_danger(config: &NodeConfig, key: PublicKey) -> Option<String> {
     let genesis = read_genesis(&config.genesis).ok()?;
-    let state = match Remains::read(&config.data_dir, &genesis) {
-        Err(StoreError::NoData { .. }) => genesis_state(&genesis).ok()?,
-        remains => remains.ok()?.state,
+    let (state, absence) = match Remains::read(&config.data_dir, &genesis) {
+        Ok(remains) => (remains.state, "this node has no blocks"),
+        Err(StoreError::NoData { .. }) => (genesis_state(&genesis).ok()?, "this node has no blocks"),
+        Err(_) => (genesis_state(&genesis).ok()?, "this node's blocks are in use or unreadable"),
     };
     let blocks = match state.height {
         Height(0) if state.time_ms > date().millis() => return None, // the network has not started
-        Height(0) => "this node has no blocks".to_owned(),
+        Height(0) => absence.to_owned(),
         last => format!("this node's chain ends with block {last} of {}", date_text(state.time_ms)),
     };
     is_own_quorum(&state.validators, Some(key)).then(|| {

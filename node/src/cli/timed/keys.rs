@@ -1,14 +1,14 @@
 //! `timed keys`: shows a node's public keys, and optionally generates them.
 
 use super::flags::FileFlags;
-use crate::cli::devnet::create_validator_key;
+use crate::cli::devnet::{create_validator_key, hide_from_git};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{Output, table};
 use crate::config::history_beside;
 use crate::exit::Exit;
 use crate::node::{keypair, random_key};
 use crate::store::current_history;
-use crate::wallet::{PrivateFileError, create_key, read_key};
+use crate::wallet::{PrivateFileError, create_key, directory_of, read_key};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -87,6 +87,9 @@ impl KeysArgs {
             Err(PrivateFileError::Missing(_)) if self.generate => {
                 let key = random_key();
                 create(file, &key)?;
+                // The pattern also covers the vote history.
+                let pattern = format!("/{}*", file.file_name().unwrap_or_default().display());
+                hide_from_git(directory_of(file), &[&pattern]);
                 Ok(key)
             }
             Err(PrivateFileError::Missing(file)) => Err(Misuse::NoKey(file).into()),

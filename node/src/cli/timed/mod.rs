@@ -110,6 +110,7 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
+    timecoin_client::cli::forbid_core_dumps();
     crate::platform::disable_huge_pages();
     let line = timecoin_client::cli::parse::<Timed>();
     if line.command.is_some() && line.run != run::RunArgs::default() {

@@ -3,6 +3,7 @@
 //! A new directory is filled under another name and renamed. An existing one may be a mount point, so
 //! its files are completed in a folder inside it, and then moved up.
 
+use crate::cli::devnet::{SECRET_FILES, hide_from_git};
 use crate::cli::failure::Failure;
 use crate::wallet::{directory_of, sync_directory};
 use std::ffi::OsString;
@@ -23,7 +24,9 @@ pub(super) fn create(directory: &Path, fill: impl FnOnce(&Path) -> Result<(), Fa
     std::fs::rename(unfinished.path(), &target).map_err(failed(directory))?;
     let _renamed = unfinished.keep();
     sync_directory(parent).map_err(failed(directory))?;
-    finish(directory).map(drop)
+    finish(directory)?;
+    hide_from_git(directory, &SECRET_FILES);
+    Ok(())
 }
 
 /// Moves complete files up, also after an interruption. Returns whether there were any.
@@ -39,6 +42,7 @@ pub(super) fn finish(directory: &Path) -> Result<bool, Failure> {
         let moved = std::fs::rename(folder.join(&name), directory.join(&name));
         moved.and_then(|()| sync_directory(directory)).map_err(failed(directory))?;
     }
+    hide_from_git(directory, &SECRET_FILES);
     std::fs::remove_dir(folder).map_err(failed(directory))?;
     Ok(true)
 }

@@ -4,18 +4,31 @@
 
 use super::init::shell_word;
 use super::join::kind_name;
+use crate::cli::own_address;
 use crate::cli::program::quoted;
 use crate::cli::remedy::installation;
-use crate::config::{Description, NodeConfig};
+use crate::config::{Description, NodeConfig, RpcConfig};
 use crate::wallet::{Keystore, format_time, read_address, state_beside};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
+use timecoin_client::text::read_text;
 use timecoin_client::{Chain, Client, Trust};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 
 /// The node that `time-cli` asks by default.
 const DEFAULT_RPC: &str = "http://127.0.0.1:24101";
+
+/// Returns the URL of the node's RPC. Beyond loopback it names the cookie's user, without which no client sends the
+/// password.
+pub(super) fn own_url(rpc: &RpcConfig) -> String {
+    let address = own_address(rpc.listen);
+    let cookie = rpc.cookie.as_deref().and_then(|file| read_text(file).ok());
+    match cookie.as_deref().and_then(|text| text.trim().split_once(':')) {
+        Some((user, _)) if !address.ip().is_loopback() => format!("http://{user}@{address}"),
+        _ => format!("http://{address}"),
+    }
+}
 
 /// Returns the step after the bond.
 pub(super) fn backup(config: &NodeConfig) -> Option<String> {
@@ -52,9 +65,9 @@ pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<Strin
     if balance.spendable <= BOND_UNITS_MIN {
         return Some(funding(config, &chain.address(owners.last()?), balance.spendable));
     }
-    let url = chain.client().url();
+    let url = own_url(config.rpc.as_ref()?);
     if url != DEFAULT_RPC || std::env::var_os("TIME_CLI_RPC").is_some() {
-        command.push_str(&format!(" --rpc {}", quoted(url)));
+        command.push_str(&format!(" --rpc {}", quoted(&url)));
     }
     if let Some(cookie) = config.rpc.as_ref().and_then(|rpc| rpc.cookie.as_ref()) {
         command.push_str(&format!(" --cookie {}", shell_word(cookie)));

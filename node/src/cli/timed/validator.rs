@@ -74,7 +74,7 @@ impl ValidatorCommand {
 /// Returns a client for the node of a configuration.
 pub(super) fn client_of(config: &NodeConfig) -> Result<Client, Failure> {
     let rpc = config.rpc.as_ref().ok_or(Misuse::RpcOff)?;
-    let url = format!("http://{}", crate::cli::own_address(rpc.listen));
+    let url = next_step::own_url(rpc);
     // A stopped node has no cookie. Let the call report that it is not running.
     Ok(Client::new(&url, rpc.cookie.as_deref().filter(|file| file.exists()))?)
 }

@@ -13,6 +13,8 @@ pub const COOKIE_USER: &str = "__cookie__";
 
 /// Number of random bytes in a generated password.
 const PASSWORD_BYTES: usize = 32;
+/// Length of a generated file.
+const COOKIE_BYTES: usize = COOKIE_USER.len() + ":".len() + 2 * PASSWORD_BYTES;
 
 /// A cookie file of this run.
 pub struct Cookie {
@@ -26,7 +28,7 @@ impl Cookie {
     /// any stale cookie.
     ///
     /// # Errors
-    /// The path is a symbolic link or a directory, cannot be written, or the system has no
+    /// The path holds anything but a stale cookie, cannot be written, or the system has no
     /// randomness.
     pub fn create(path: &Path) -> Result<Self, Error> {
         remove_old(path)?;
@@ -70,7 +72,8 @@ pub(super) fn supplied(path: &Path) -> Option<Credentials> {
 
 fn remove_old(path: &Path) -> Result<(), Error> {
     let refused = |what: &str| {
-        let text = format!("the cookie file {} is {what}; remove it, or choose another path", path.display());
+        let text =
+            format!("the cookie file {} is {what}; choose another rpc.cookie_file, or move it away", path.display());
         Err(Error::new(ErrorKind::InvalidInput, text))
     };
     match symlink_metadata(path) {
@@ -78,8 +81,16 @@ fn remove_old(path: &Path) -> Result<(), Error> {
         Err(error) => Err(error),
         Ok(found) if found.is_symlink() => refused("a symbolic link"),
         Ok(found) if !found.is_file() => refused("not a file"),
-        Ok(_) => std::fs::remove_file(path),
+        Ok(found) if is_left_over(path, found.len()) => std::fs::remove_file(path),
+        Ok(_) => refused("another kind of file, and is not overwritten"),
     }
+}
+
+/// Returns whether a file of `length` bytes is the cookie of an earlier run. That may have been another user's, and a
+/// power failure may have left it empty or filled with zeros.
+fn is_left_over(path: &Path, length: u64) -> bool {
+    let is_cookie = |bytes: Vec<u8>| bytes.starts_with(COOKIE_USER.as_bytes()) || bytes.iter().all(|byte| *byte == 0);
+    length == 0 || (length == COOKIE_BYTES as u64 && std::fs::read(path).ok().is_none_or(is_cookie))
 }
 
 #[cfg(test)]
@@ -119,6 +130,19 @@ mod tests {
         {
             std::fs::write(&path, text).unwrap();
             assert_eq!(supplied(&path).is_some(), is_supplied, "{text}");
+        }
+    }
+
+    #[test]
+    fn what_a_power_failure_leaves_is_replaced_and_a_key_is_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cookie");
+        let others = ["ab".repeat(32), "x".repeat(COOKIE_BYTES)].map(|text| (text, false));
+        for (text, is_replaced) in [(String::new(), true), ("\0".repeat(COOKIE_BYTES), true)].into_iter().chain(others)
+        {
+            std::fs::write(&path, &text).unwrap();
+            assert_eq!(Cookie::create(&path).is_ok(), is_replaced, "{text}");
+            assert_eq!(std::fs::read_to_string(&path).unwrap() != text, is_replaced, "{text}");
         }
     }
 

@@ -28,6 +28,8 @@ pub(super) enum Gate {
         /// `None` lets every local program in.
         credentials: Option<Credentials>,
         operator: Service,
+        /// The listening address and the service of other machines, if they reach a port without a password.
+        strangers: Option<(IpAddr, Service)>,
         /// The origins that need no password, and their service.
         pages: Option<(Vec<String>, Service)>,
     },
@@ -94,12 +96,18 @@ impl Gate {
                 let address = forwarded_for(headers, peer, proxies);
                 Ok(Admission { service: public, address, origin: Some(HeaderValue::from_static("*")) })
             }
-            Self::Private { hosts, credentials, operator, pages } => {
+            Self::Private { hosts, credentials, operator, strangers, pages } => {
                 let origins = pages.as_ref().map_or(&[][..], |(origins, _)| origins);
                 hosts.check(headers, request.uri().host(), origins)?;
                 let origin = headers.get(ORIGIN).filter(|origin| origins.iter().any(|allowed| *origin == allowed));
                 if let Some(((_, service), origin)) = pages.as_ref().zip(origin) {
                     return Ok(Admission { service, address: peer, origin: Some(origin.clone()) });
+                }
+                if let Some((own, service)) = strangers
+                    && peer != *own
+                    && !peer.to_canonical().is_loopback()
+                {
+                    return Ok(Admission { service, address: peer, origin: None });
                 }
                 if let Some(credentials) = credentials
                     && !credentials.accept(headers.get(AUTHORIZATION).ok_or(Refused::NoPassword)?.as_bytes())

@@ -69,7 +69,8 @@ pub struct Pages {
 pub(crate) struct Passwords {
     /// Credentials that are accepted besides the cookie.
     pub(crate) fixed: Option<Credentials>,
-    /// Whether a server without any password may listen on addresses other than loopback.
+    /// Whether a server without any password may listen on addresses other than loopback. Other machines then get
+    /// only what the public endpoint offers.
     pub(crate) are_optional: bool,
 }
 
@@ -141,7 +142,8 @@ pub(crate) async fn serve_with(
 ) -> Result<RpcServer, Error> {
     let mut credentials = passwords.fixed;
     let has_password = options.cookie.is_some() || credentials.is_some();
-    if !has_password && !passwords.are_optional && !options.listen.ip().is_loopback() {
+    let is_open = !has_password && !options.listen.ip().is_loopback();
+    if is_open && !passwords.are_optional {
         let text = format!(
             "RPC on {} would let every machine that reaches it use this node without a password; configure a cookie \
              file, or listen on 127.0.0.1",
@@ -169,6 +171,8 @@ pub(crate) async fn serve_with(
         hosts: Hosts::new(address, &options.allowed_hosts),
         credentials,
         operator: service(Audience::Operator, Limits::of_operator()),
+        strangers: is_open
+            .then(|| (address.ip(), service(Audience::Public, Limits::of_public(PUBLIC_POINTS_PER_SECOND)))),
         pages: (!origins.is_empty()).then(|| (origins, service(Audience::Pages { may_send }, Limits::of_pages()))),
     };
     let task = tokio::spawn(async move {

@@ -69,6 +69,11 @@ impl OldHistory {
         self.journal.records()
     }
 
+    /// Returns whether an earlier export has ended the history.
+    pub(crate) const fn is_retired(&self) -> bool {
+        self.head.is_retired
+    }
+
     /// Notes that the history is an old copy (D-16). That lasts, once it is retired.
     pub(crate) fn mark_stale(&mut self) {
         self.head.doubt.get_or_insert(Cause::OlderThanBlocks);

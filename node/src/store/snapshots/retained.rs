@@ -319,8 +319,9 @@ pub fn export_snapshot(dir: &Path, genesis: &Genesis, file: &Path) -> Result<Sum
     let blocks = base.blocks(files, last)?;
     let (ledger, _) = replay(base, &blocks, &genesis.params)?;
     let _work = LongWork::begin("writing the snapshot");
+    let is_new = file.symlink_metadata().is_err();
     let written = write(&ledger, None, |height| blocks.block(height), genesis, file, &AtomicBool::new(false));
-    if matches!(written, Err(SnapshotError::Store(_))) {
+    if is_new && matches!(written, Err(SnapshotError::Store(_))) {
         let _ = std::fs::remove_file(file);
     }
     written

@@ -13,8 +13,8 @@ fn init_accepts_other_files_and_overwrites_none() {
     site.launch(&[], devnet("solo", LONG, [bond(site.key("founder"), time(1_000))]));
     site.run("mkdir -p volume/lost+found restored; cp genesis.toml volume; cp founder/validator.key restored");
     site.run("cd volume; timed init --dir . --genesis genesis.toml");
-    let files = "config.toml genesis.toml lost+found node.key validator.key validator.key.history";
-    assert_eq!(site.output("ls -A volume | xargs"), files);
+    let files = ".gitignore config.toml genesis.toml lost+found node.key validator.key validator.key.history";
+    assert_eq!(site.output("LC_ALL=C ls -A volume | xargs"), files);
     site.refused("timed init --dir restored", 2, &["would be overwritten: validator.key."]);
     assert_eq!((site.output("ls -A restored").as_str(), site.key("restored")), ("validator.key", site.key("founder")));
 }

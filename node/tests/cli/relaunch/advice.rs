@@ -106,3 +106,57 @@ fn a_watcher_refuses_its_old_progress_file_and_misses_nothing_with_a_new_one() {
     let mut watcher = Process::start(&mut net.reader.shell(&watch(&flags.replace("FILE", "new.progress"))));
     assert_eq!(watcher.line(), Some(format!("{txid} reported")));
 }
+
+/// Regression test: a rehearsal ended a validator of a running chain.
+#[test]
+fn an_export_ends_a_validator_only_if_it_is_confirmed() {
+    let mut net = Stopped::new();
+    let export = "timed relaunch export --config net/node-1/config.toml --output 'my export'";
+    let said = net.refused(export, "last block is 43 of");
+    assert_eq!(net.signing(1), "enabled");
+    assert!(!net.path("my export").exists());
+    net.run(&command_in(&said, "timed relaunch export"));
+    assert_eq!(net.signing(1), "disabled");
+    // A repetition ends nothing, and neither does a follower.
+    net.run(&format!("cp 'my export' first; {export}; cmp first 'my export'"));
+    net.run("timed relaunch export --config net/node-2/config.toml --set validator.key_file=");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_export_asks_at_a_terminal() {
+    if !timecoin_harness::has_programs(&["script"]) {
+        return;
+    }
+    let mut net = Stopped::new();
+    for (typed, signing) in [("", "enabled"), ("y", "disabled")] {
+        let export = "timed relaunch export --config net/node-1/config.toml";
+        let shown = net.run(&format!("echo {typed} | SHELL=/bin/sh script -qec '{export}' /dev/null || true"));
+        assert!(shown.contains("on all nodes? [y/N]"), "{shown}");
+        assert_eq!(net.signing(1), signing);
+    }
+}
+
+/// Regression test: the switch named the blocks that it left behind only after it had ended the validator.
+#[test]
+fn a_node_with_later_blocks_than_the_relaunch_does_not_switch_by_default() {
+    let mut site = crate::remedies::site::Site::solo();
+    site.run("cp -a my-node rehearsal");
+    site.run("timed --json relaunch export --config rehearsal/config.toml --set validator.key_file=");
+    let height = site.ran.json()["height"].as_u64().unwrap();
+    site.start("my-node");
+    site.run(&format!(
+        "until [ $(time-cli --cookie my-node/data/rpc.cookie getblockcount) -gt {height} ]; do sleep 0.1; done"
+    ));
+    site.stop("my-node");
+    let payout = read_genesis(&site.home.join("my-node/genesis.toml")).unwrap().outputs[0].lock.owner().to_owned();
+    let payout = timecoin_protocol::address::address_text(&payout, timecoin_protocol::address::NetworkKind::Devnet);
+    site.run(&format!(
+        "timed genesis join --config my-node/config.toml --network new --payout {payout} --host 127.0.0.1"
+    ));
+    site.run("timed relaunch build *.export new-*.toml --accept-loss");
+    let said = site.refused("timed relaunch switch --config my-node/config.toml", 2, &["may lack final payments"]);
+    site.run("timed history show --config my-node/config.toml | grep enabled; test ! -e my-node/carried.json");
+    site.run(&command_in(&said, "timed relaunch switch"));
+    site.run("test -e my-node/carried.json");
+}

@@ -93,7 +93,7 @@ fn relaunch(outputs: usize, owners: usize) -> String {
 
     let payout = old.validators.members()[0].payout;
     let address = address_text(&payout, NetworkKind::Devnet);
-    reader.run("timed relaunch export --config my-node/config.toml");
+    reader.run("timed relaunch export --chain-has-stopped --config my-node/config.toml");
     reader.run(&format!(
         "timed genesis join --config my-node/config.toml --network new --payout {address} --host 127.0.0.1"
     ));
@@ -130,7 +130,7 @@ fn a_genesis_that_wallets_could_not_read_is_refused_until_small_balances_are_lef
     // The first 250 owners get two coins. The file would be within its limit, but not the description.
     let old = fill(&directory.path().join("my-node"), 160_250, 160_000);
     let address = address_text(&old.validators.members()[0].payout, NetworkKind::Devnet);
-    reader.run("timed relaunch export --config my-node/config.toml");
+    reader.run("timed relaunch export --chain-has-stopped --config my-node/config.toml");
     reader.run(&format!(
         "timed genesis join --config my-node/config.toml --network new --payout {address} --host 127.0.0.1"
     ));

@@ -134,7 +134,8 @@ fn after_two_of_four_validators_are_destroyed_under_load_every_receipt_is_in_the
     let sections = ["Export", "Build", "Switch", "Wallets", "The old chain"].map(|heading| section(PAGE, heading));
     assert_eq!(sections.concat().matches("```sh").count(), PAGE.matches("```sh").count());
     let [export, build, switch, wallets, old_chain] = sections;
-    follow(&mut operators, export);
+    // No terminal answers the question here.
+    follow(&mut operators, &export.replace("timed relaunch export", "timed relaunch export --chain-has-stopped"));
     exchange(&operators, &[".export", ".toml"]);
     follow(&mut operators, build);
     assert!(operators[0].ran.out.contains("50.0 % of the weight"), "{}", operators[0].ran.out);

@@ -37,7 +37,8 @@ impl Stopped {
         self.reader.home.join(name)
     }
 
-    /// Runs a script in which `@N` stands for the configuration of a node, and returns its output.
+    /// Runs a script in which `@N` stands for the configuration of a node, and returns its output. An export of
+    /// such a node is confirmed.
     pub fn run(&mut self, script: &str) -> String {
         self.reader.run(&expand(script));
         self.reader.ran.out.clone()
@@ -77,7 +78,7 @@ impl Stopped {
 }
 
 fn expand(script: &str) -> String {
-    (1..=5).fold(script.to_owned(), |it, node| {
+    (1..=5).fold(script.replace("relaunch export @", "relaunch export --chain-has-stopped @"), |it, node| {
         it.replace(&format!("@{node}"), &format!("--config net/node-{node}/config.toml"))
     })
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use timecoin_client::wallet::read_key;
+use timecoin_client::wallet::{read_key, replace_private};
 use timecoin_client::{Chain, Client, Error, Trust, Wallet};
 use timecoin_harness::{Node, Port, Process, Ran, await_snapshot, block_on, command, poll, run, until};
 use timecoin_node::config::GenesisFile;
@@ -153,10 +153,20 @@ impl Net {
         run(&mut self.command(line))
     }
 
+    /// Returns the option that pays with a key on any kind of network.
+    pub fn by(&self, number: u16) -> String {
+        if self.genesis.network == NetworkKind::Devnet {
+            return by(number);
+        }
+        let file = self.path(&format!("wallet-{number}.key"));
+        replace_private(&file, hex::encode(key(number).seed()).as_bytes()).unwrap();
+        format!("--from-key {}", file.display())
+    }
+
     /// Pays, and returns the txid. `rest` begins with the amount.
     #[track_caller]
     pub fn send(&self, from: u16, to: &str, rest: &str) -> String {
-        self.cli(&format!("{} send {to} {rest}", by(from))).first_line()
+        self.cli(&format!("{} send {to} {rest}", self.by(from))).first_line()
     }
 
     /// Creates the default wallet, and returns its first address.

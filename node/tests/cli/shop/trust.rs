@@ -1,6 +1,6 @@
 //! A wallet remembers its network and follows the validators (T-1, T-5, T-6).
 
-use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by};
+use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME};
 use crate::shop::proxy::two_faced;
 use serde_json::json;
 use timecoin_harness::{Process, until};
@@ -71,20 +71,55 @@ fn an_old_mainnet_needs_a_checkpoint_and_is_followed_through_a_change_of_validat
     });
     let (shop, checkpoint) =
         (net.address(SHOP), || net.call("getblockchaininfo", json!([]))["checkpoint"].as_str().unwrap().to_owned());
-    let line = format!("{} --genesis {} send {shop} 5", by(ANN), net.genesis.hash());
+    let line = format!("{} --genesis {} send {shop} 5", net.by(ANN), net.genesis.hash());
     net.cli(&line).fails_with("--trust");
     net.cli(&format!("{line} --trust 1:{}:1", "ab".repeat(32))).fails_with("contradicts");
     assert_eq!(net.money(&shop), 0);
     let old = net.cli(&format!("{line} --trust {}", checkpoint())).first_line();
 
     let _second = Process::start(net.timed(2).args(["--bootstrap", &net.peer]));
-    net.cli(&format!("{} bond 900000000 --validator-key net/node-2/validator.key", by(RICH))).ok();
+    net.cli(&format!("{} bond 900000000 --validator-key net/node-2/validator.key", net.by(RICH))).ok();
     until("the new validator votes", || {
         net.call("getvalidators", json!([]))["total_weight"].as_u64() > Some(900_000_000 * TIME)
     });
     net.await_blocks(15);
     net.send(ANN, &net.address(BOB), "1");
     // The shop's first use is after the change, and its payment from before.
-    net.cli(&format!("{} receipt {old}", by(SHOP))).ok();
-    net.cli(&format!("{} refund {old} 1", by(SHOP))).ok();
+    net.cli(&format!("{} receipt {old}", net.by(SHOP))).ok();
+    net.cli(&format!("{} refund {old} 1", net.by(SHOP))).ok();
+}
+
+#[test]
+fn the_keys_for_development_work_only_on_a_devnet() {
+    use timecoin_client::wallet::{Phrase, UnlockedWallet, create_private};
+    use timecoin_client::{Chain, Trust, Wallet};
+    for (kind, name) in [(NetworkKind::Testnet, "testnet"), (NetworkKind::Mainnet, "mainnet")] {
+        let net = Net::with(|genesis| (genesis.network, genesis.params.unbonding_blocks) = (kind, 90_000));
+        let pin = format!("--genesis {}", net.genesis.hash());
+        let phrase = Phrase::from_entropy(timecoin_client::networks::DEV_ENTROPY).unwrap();
+        create_private(&net.path("words"), phrase.words().as_bytes()).unwrap();
+        UnlockedWallet::new(phrase.clone(), kind).seal("correct horse").unwrap().create(&net.path("old.json")).unwrap();
+        let import = format!("wallet import --network {name} --phrase-file words");
+        for line in ["--dev balance", "--mnemonic-file words balance", "--keystore old.json balance", &import] {
+            net.cli(&format!("{pin} {line}")).fails_with("is public, so it works only on a devnet");
+        }
+        let faucet = format!("faucet --mnemonic-file words --listen 127.0.0.1:0 --rpc {} --cookie", net.url());
+        let mut timed = timecoin_harness::command(env!("CARGO_BIN_EXE_timed"));
+        timed.args(faucet.split(' ')).arg(net.cookie()).current_dir(net.path(""));
+        timecoin_harness::run(&mut timed).fails_with("is public");
+        let trust = Trust { genesis: Some(net.genesis.hash()), ..Trust::default() };
+        let chain = timecoin_harness::block_on(Chain::connect(net.client(&net.url()), trust)).unwrap();
+        let refusal = Wallet::new(chain, phrase.keys(kind, 0, 0..1), None).unwrap_err();
+        assert!(refusal.to_string().contains("is public"), "{refusal}");
+
+        let option = crate::shop::net::by(ANN);
+        let digits = option.split_once(' ').unwrap().1;
+        let said = net.cli(&format!("{pin} {option} balance"));
+        assert!(said.code == 2 && !said.err.contains(digits), "{}", said.err);
+        let [typing, passing] =
+            ["(umask", "--from-key"].map(|start| crate::remedies::site::command_in(&said.err, start));
+        let typed = format!("echo {digits} | {typing}");
+        timecoin_harness::run(timecoin_harness::command("sh").args(["-c", &typed]).current_dir(net.path(""))).ok();
+        net.cli(&format!("{pin} {passing} send {} 1", net.address(BOB))).ok();
+    }
 }

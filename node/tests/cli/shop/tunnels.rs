@@ -2,6 +2,7 @@
 
 use crate::shop::connection::tls_before;
 use crate::shop::net::{ANN, Net, SHOP, by};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
@@ -84,7 +85,8 @@ fn payments_and_subscriptions_reach_a_node_that_only_the_proxy_reaches() {
         let proxy = Relay::start(secured(node.address, host), 200);
         let setting = format!("{scheme}://ann:p%40ss@{}", secured(proxy.address, "127.0.0.1"));
         let cookie = if is_tls { format!("--cookie {}", net.cookie().display()) } else { String::new() };
-        let rpc = format!("--rpc {scheme}://{host}:{} {cookie}", closed.address().port());
+        let user = if is_tls { "__cookie__@" } else { "" };
+        let rpc = format!("--rpc {scheme}://{user}{host}:{} {cookie}", closed.address().port());
         let watch = format!("{rpc} watch {shop} --progress {scheme} --from 1 --exec true");
         let mut watcher = Process::start(&mut behind(&net, &setting, &watch));
         until("a WebSocket", || node.saw("websocket") > 0);
@@ -149,9 +151,11 @@ fn a_proxy_gets_no_secret_and_a_failure_names_it_without_its_own() {
     let setting = format!("http://ann:secret@{}", proxy.address);
     let ask = |rpc: &str| behind(&net, &setting, &format!("--rpc http://{rpc} getblockcount"));
     let node = format!("{HOST}:{}", closed.address().port());
-    for rpc in
-        [format!("bob:word@{node}"), format!("{node}/?key=1"), format!("{node} --cookie {}", net.cookie().display())]
-    {
+    for rpc in [
+        format!("bob:word@{node}"),
+        format!("{node}/?key=1"),
+        format!("__cookie__@{node} --cookie {}", net.cookie().display()),
+    ] {
         run(&mut ask(&rpc)).fails_with("the proxy was not tried");
     }
     run(ask(&node).env("no_proxy", HOST)).fails_with("no node answers");
@@ -160,4 +164,38 @@ fn a_proxy_gets_no_secret_and_a_failure_names_it_without_its_own() {
     let ran = run(&mut ask(&node));
     assert!(ran.err.contains("403") && !ran.err.contains("secret"), "{}", ran.err);
     ran.fails_with(&format!("through the proxy {}", proxy.address));
+}
+
+/// Regression test: the exported `TIME_CLI_COOKIE` went to whichever endpoint `--rpc` named.
+#[test]
+fn a_strangers_endpoint_gets_no_cookie() {
+    let (net, public) = public_net();
+    let (stranger, closed) = (Relay::start(public.address(), 200), Port::reserve());
+    let url = format!("http://{HOST}:{}", stranger.address.port());
+    let shop = net.address(SHOP);
+    net.cli(&format!("--rpc {url} balance {shop}")).ok();
+    let cookies = format!("--cookie {0} --cookie {0}", net.cookie().display());
+    net.cli(&format!("--rpc http://{},{url} {cookies} balance {shop}", closed.address())).ok();
+    timecoin_harness::block_on(net.client(&url).subscriptions()).unwrap();
+    assert!(stranger.saw("POST") > 0 && stranger.saw("websocket") > 0);
+    assert_eq!(stranger.saw("Basic"), 0);
+}
+
+#[test]
+fn a_server_that_asks_for_the_cookie_gets_it_only_if_its_url_names_the_user() {
+    let (net, _public) = public_net();
+    let asking = Relay::start(net.port.address(), 200);
+    let host = format!("{HOST}:{}", asking.address.port());
+    let password = BASE64_STANDARD.encode(std::fs::read(net.cookie()).unwrap());
+    let mut said = String::new();
+    for user in ["token@", "bob:word@", "__cookie__:guess@", ""] {
+        let ran = net.cli(&format!("--rpc http://{user}{host} getblockcount"));
+        assert!(ran.code == 2 && ran.err.contains("was not sent"), "{user}: {}", ran.err);
+        said = ran.err;
+    }
+    assert_eq!(asking.saw(&password), 0);
+    let own = crate::remedies::site::word_after(&said, "in its URL: ");
+    net.cli(&format!("--rpc {own} getblockcount")).ok();
+    timecoin_harness::block_on(net.client(own).subscriptions()).unwrap();
+    assert!(asking.saw(&password) > 0);
 }

@@ -7,7 +7,7 @@ use crate::config::GenesisFile;
 use libp2p::multiaddr::Protocol;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::read_text;
+use timecoin_client::text::{parse_toml, read_text};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::genesis::{Genesis, Params};
@@ -45,8 +45,7 @@ pub fn read(paths: &[PathBuf], now_ms: u64) -> Result<Vec<(PathBuf, Founder)>, P
 fn read_one(path: &Path, now_ms: u64) -> Result<Founder, Problem> {
     let text = read_text(path).map_err(|source| Problem::Unreadable { path: path.to_owned(), source })?;
     let refused = |why| Problem::Declaration { path: path.to_owned(), why };
-    let malformed = |error: toml::de::Error| refused(DeclarationError::Malformed(error.message().to_owned()));
-    let declaration: Declaration = toml::from_str(&text).map_err(malformed)?;
+    let declaration: Declaration = parse_toml(&text).map_err(|why| refused(DeclarationError::Malformed(why)))?;
     declaration.check(now_ms).map_err(refused)
 }
 

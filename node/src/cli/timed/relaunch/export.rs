@@ -7,6 +7,7 @@ use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::genesis::short;
 use crate::cli::timed::role;
+use crate::clock::date_text;
 use crate::config::read_genesis;
 use crate::exit::Exit;
 use crate::platform::{link_target, make_public, with_suffix};
@@ -20,7 +21,10 @@ use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
+use timecoin_client::cli::confirm;
+use timecoin_client::text::quoted;
 use timecoin_protocol::keys::{SecretKey, Signature};
+use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Height;
 
 /// Arguments of `relaunch export`.
@@ -31,6 +35,9 @@ pub struct ExportArgs {
     /// The file to write [default: KEY.export, with the first digits of the validator key].
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
+    /// Confirm that the chain has stopped for good, so that the validator may end [default: ask at the terminal].
+    #[arg(long)]
+    chain_has_stopped: bool,
 }
 
 impl ExportArgs {
@@ -57,6 +64,9 @@ impl ExportArgs {
         let mut history = validator.as_ref().map(|(_, at)| open_history(at, genesis.hash())).transpose()?;
         if let Some(history) = &mut history {
             check_caught_up(chain.state.height, history)?;
+            if !history.is_retired() && !self.chain_has_stopped {
+                self.confirm_end(&genesis.name, &chain.state)?;
+            }
             if is_stale {
                 history.mark_stale();
             }
@@ -96,6 +106,25 @@ impl ExportArgs {
             )
         });
         Ok(Exit::Ok)
+    }
+
+    /// Asks before a validator ends. Its files cannot show whether the chain has stopped, or only this node.
+    fn confirm_end(&self, network: &str, state: &ChainState) -> Result<(), Failure> {
+        let danger = format!(
+            "export ends this validator on {network} for good, and is only for a chain that has stopped. This node's \
+             last block is {} of {}",
+            state.height,
+            date_text(state.time_ms)
+        );
+        if confirm(&format!("An {danger}.\nHas the chain stopped for good, on all nodes?")) {
+            return Ok(());
+        }
+        let file = self.output.as_ref().map(|file| format!(" --output {}", quoted(&file.to_string_lossy())));
+        Err(Failure::input(format!(
+            "nothing was exported: an {danger}. To move a validator, see MOVING.md. If the operators have agreed to \
+             relaunch, run `timed relaunch export --chain-has-stopped{}`",
+            file.unwrap_or_default()
+        )))
     }
 }
 

@@ -21,7 +21,7 @@ use crate::wallet::{create_private_directory, sync_directory};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::read_text;
+use timecoin_client::text::{quoted, read_text};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
@@ -54,6 +54,9 @@ pub struct SwitchArgs {
     /// The directory that `timed relaunch build` wrote.
     #[arg(value_name = "DIR", default_value = "relaunch")]
     relaunch: PathBuf,
+    /// Switch although this node has later blocks than the relaunch. Their payments may be lost.
+    #[arg(long)]
+    accept_loss: bool,
 }
 
 impl SwitchArgs {
@@ -78,19 +81,12 @@ impl SwitchArgs {
         let unfinished = lock.dir().join(UNFINISHED);
         if found != network {
             let last = last_block(&lock, &present.genesis)?;
+            self.check_nothing_later(last.map_or(Height(0), |last| last.height), carried.old_height)?;
             old_history(history.as_ref(), &carried, network)?.as_mut().map(OldHistory::retire).transpose()?;
             begin_archive(&unfinished, &config, present, last)?;
             publish(&config.genesis.with_file_name(Carried::FILE), carried.to_json().as_bytes())?;
             let source = genesis_file(&self.relaunch);
             publish(&config.genesis, read_text(&source).map_err(failed("read", &source))?.as_bytes())?;
-            if let Some(last) = last.filter(|last| last.height > carried.old_height) {
-                output.note(&format!(
-                    "this node has block {}, but the relaunch knows only {}: later payments count only if {} lists them",
-                    last.height,
-                    carried.old_height,
-                    Carried::FILE
-                ));
-            }
         }
         let archive = lock.dir().join(ARCHIVE);
         if unfinished.exists() {
@@ -114,6 +110,20 @@ impl SwitchArgs {
             format!("This node is on the network {} ({network}).{}", new.genesis.name, old.collect::<String>())
         });
         Ok(Exit::Ok)
+    }
+
+    /// Refuses a relaunch that ends below the node's last block. It lacks payments, or the old chain still runs.
+    fn check_nothing_later(&self, own: Height, carried: Height) -> Result<(), Failure> {
+        if own <= carried || self.accept_loss {
+            return Ok(());
+        }
+        Err(Failure::input(format!(
+            "nothing was switched: this node has block {own}, but the relaunch knows only {carried}, so it may lack \
+             final payments. If the old chain has stopped, all operators should build again with this node's export. To \
+             give those payments up, and end any validator of this node on the old chain, run `timed relaunch switch \
+             --accept-loss {}`",
+            quoted(&self.relaunch.to_string_lossy())
+        )))
     }
 
     /// Reads the result of `relaunch build`.

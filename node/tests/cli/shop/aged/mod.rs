@@ -84,20 +84,20 @@ fn wallets_work_although_the_shortest_path_exceeds_a_receipt() {
     let _permit = heavy();
     let aged = started(LONG);
     let (net, shop) = (&aged.net, aged.net.address(SHOP));
-    let (first, path_bytes) = aged.metered(&format!("{} send {shop} 2", by(ANN)));
+    let (first, path_bytes) = aged.metered(&format!("{} send {shop} 2", aged.net.by(ANN)));
     assert!(
         path_bytes > 2 * RECEIPT_BYTES_MAX && first.err.contains("how the validators have changed"),
         "{}",
         first.err
     );
-    let (second, bytes) = aged.metered(&format!("{} send {shop} 3", by(ANN)));
+    let (second, bytes) = aged.metered(&format!("{} send {shop} 3", aged.net.by(ANN)));
     assert!(bytes < 25_000 && !second.err.contains("validators"), "{bytes} bytes: {}", second.err);
     let txid = second.first_line();
     net.cli(&format!("getreceipt {txid}")).fails_with("too long");
 
     // The second history is older than the wallet's set, so it follows the path again, but only once.
     for _ in 0..2 {
-        let (history, bytes) = aged.metered(&format!("{} history --json", by(SHOP)));
+        let (history, bytes) = aged.metered(&format!("{} history --json", aged.net.by(SHOP)));
         assert!(aged.past.incomes.iter().all(|txid| history.out.contains(&txid.to_string())), "{}", history.out);
         assert!(bytes < path_bytes * 5 / 4, "{bytes} bytes for a path of {path_bytes}");
     }
@@ -108,7 +108,7 @@ fn wallets_work_although_the_shortest_path_exceeds_a_receipt() {
     let pruned =
         liar(net, |request, honest| if request["method"] == "getreceipt" { refusal("unknown") } else { honest() });
     let nodes = format!("--rpc {pruned},{} --cookie {1} --cookie {1}", net.url(), net.cookie().display());
-    let written = net.cli(&format!("{} {nodes} receipt {txid} --output r", by(ANN))).ok();
+    let written = net.cli(&format!("{} {nodes} receipt {txid} --output r", aged.net.by(ANN))).ok();
     net.cli(advice(&written.out, "verify ")).ok();
     let unaided = format!("verify r --genesis {}", net.genesis.hash());
     let refused = net.cli(&unaided);
@@ -173,7 +173,7 @@ fn a_watcher_hands_out_receipts_from_genesis_but_loads_that_path_once() {
 #[test]
 fn a_node_that_has_pruned_the_trusted_block_still_proves_payments_d_24() {
     let mut aged = started(SMALL);
-    let wallets = ["new-node", "old-node"].map(|state| format!("{} --state-dir {state}", by(ANN)));
+    let wallets = ["new-node", "old-node"].map(|state| format!("{} --state-dir {state}", aged.net.by(ANN)));
     wallets.iter().for_each(|wallet| drop(aged.net.cli(&format!("{wallet} receipt {}", aged.past.incomes[3])).ok()));
     aged.start(&["node.keep_epochs=12"]);
     let net = &aged.net;
@@ -181,7 +181,7 @@ fn a_node_that_has_pruned_the_trusted_block_still_proves_payments_d_24() {
     net.cli(&format!("{} send {} 1", wallets[0], net.address(RICH))).ok();
     net.cli(&format!("{} --rpc {} send {} 2", wallets[1], as_released(net), net.address(RICH))).ok();
     let txid = net.send(BOB, &net.address(RICH), "3");
-    verify(net, &net.cli(&format!("--json {} receipt {txid}", by(SHOP))).ok().json());
+    verify(net, &net.cli(&format!("--json {} receipt {txid}", aged.net.by(SHOP))).ok().json());
 }
 
 /// Returns a header as a stranger would sign it, who names themselves as the only validator.
@@ -232,7 +232,7 @@ fn no_path_makes_a_forged_header_pass() {
             answer
         });
         // The forgery is ahead of a new wallet. After an honest history, it is behind.
-        let history = format!("{} --state-dir state-{number} history --json", by(SHOP));
+        let history = format!("{} --state-dir state-{number} history --json", aged.net.by(SHOP));
         for _ in 0..2 {
             net.cli(&format!("{history} --rpc {url}")).fails_with("no valid proof");
             net.cli(&history).ok();

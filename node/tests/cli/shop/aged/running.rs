@@ -2,7 +2,7 @@
 
 use super::chain::{Past, Plan, now_ms};
 use crate::javascript::output_of;
-use crate::shop::net::{BOB, Net, RICH, by};
+use crate::shop::net::{BOB, Net, RICH};
 use crate::shop::proxy::liar;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -81,7 +81,7 @@ impl Aged {
 
     /// Returns the options of a wallet that was last used before the last change of validators.
     pub fn wallet_of_yesterday(&self, key: u16, state: &str) -> String {
-        let wallet = format!("{} --state-dir {state}", by(key));
+        let wallet = format!("{} --state-dir {state}", self.net.by(key));
         self.net.cli(&format!("{wallet} --trust {} balance", self.past.yesterday)).ok();
         wallet
     }
@@ -110,7 +110,8 @@ impl Aged {
     /// Returns all bytes that a new phone loads for a voucher and its first payment, or `None` without a browser.
     pub fn first_payment_of_a_phone(&self) -> Option<usize> {
         let page = format!("{}/wallet/", self.nodes[0].ready["public_rpc"].as_str().unwrap());
-        let voucher = self.net.cli(&format!("--json {} voucher create first 5 --page {page}", by(BOB))).ok().json();
+        let voucher =
+            self.net.cli(&format!("--json {} voucher create first 5 --page {page}", self.net.by(BOB))).ok().json();
         let variables = [("VOUCHER", voucher["link"].as_str().unwrap()), ("PAYEE", &self.net.address(RICH))];
         let lines = output_of(&["chromium"], "aged", &variables)?;
         Some(lines.iter().find_map(|line| line.strip_prefix("bytes: ")).unwrap().parse().unwrap())

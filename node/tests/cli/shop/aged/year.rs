@@ -3,7 +3,7 @@
 use super::chain::{INCOMES, Plan};
 use super::running::{Aged, copy};
 use super::{verify, watched};
-use crate::shop::net::{ANN, RICH, SHOP, by};
+use crate::shop::net::{ANN, RICH, SHOP};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -85,7 +85,7 @@ fn a_payment_costs_as_much_as_on_a_new_network() {
     for ((aged, mut times), loads) in networks.iter().zip(times).zip(&loads) {
         times.sort();
         let most = loads.iter().max().unwrap();
-        let first = aged.metered(&format!("{} send {} 100", by(ANN), aged.net.address(RICH))).1;
+        let first = aged.metered(&format!("{} send {} 100", aged.net.by(ANN), aged.net.address(RICH))).1;
         let phone = aged.first_payment_of_a_phone().unwrap();
         let (name, median) = (&aged.net.genesis.name, times[PAYMENTS / 2]);
         println!(
