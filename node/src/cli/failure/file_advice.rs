@@ -14,8 +14,16 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 /// The contents of a directory from `timed init`, which may be a disk of its own.
-const NODE_FILES: [&str; 7] =
-    ["config.toml", "genesis.toml", "node.key", "validator.key", "validator.key.history", "data", "lost+found"];
+const NODE_FILES: [&str; 8] = [
+    ".gitignore",
+    "config.toml",
+    "genesis.toml",
+    "node.key",
+    "validator.key",
+    "validator.key.history",
+    "data",
+    "lost+found",
+];
 
 /// Inspects the file that `failure` is about, and returns the likely cause with its remedy.
 pub(super) fn advice(failure: &Failure) -> Option<String> {
