@@ -32,6 +32,9 @@ pub(crate) use phrase::ACCOUNT;
 pub(crate) use request::link_parameters;
 pub(crate) use sign::check_fee;
 
+/// Maximum number of payees of one payment. One more output is for the change.
+pub(crate) const PAYEES_MAX: usize = timecoin_protocol::bounds::OUTPUTS_MAX - 1;
+
 // Files, which need an operating system.
 #[cfg(not(target_family = "wasm"))]
 mod keyfile;
@@ -52,7 +55,7 @@ pub use keyfile::{create_key, read_key};
 #[cfg(not(target_family = "wasm"))]
 pub use keystore::{Keystore, KeystoreError, UnlockedWallet};
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use payees::{Columns, PAYEES_MAX, PayeeList, PayeesError, read_list};
+pub(crate) use payees::{Columns, PayeeList, PayeesError, read_list};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use private_file::link_target;
 #[cfg(not(target_family = "wasm"))]

@@ -20,10 +20,8 @@ use number::{DECIMAL_MARKS, is_number, may_be_amount, read_amount, with_mark};
 use table::{Row, Table, is_address};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::bounds::{DUST_UNITS, OUTPUTS_MAX};
+use timecoin_protocol::bounds::DUST_UNITS;
 
-/// Maximum number of payees of one payment. One more output is for the change.
-pub(crate) const PAYEES_MAX: usize = OUTPUTS_MAX - 1;
 /// Maximum number of wrong rows whose defects are named.
 const DEFECTS_MAX: usize = 20;
 

@@ -1,9 +1,10 @@
 //! Splits a list into rows and cells, and finds its title row.
 
+use super::PayeesError;
 use super::number::is_number;
 use super::words::quoted;
-use super::{PAYEES_MAX, PayeesError};
 use crate::text::clean_text;
+use crate::wallet::PAYEES_MAX;
 use std::io::Read;
 
 /// Number of non-empty rows that a list may have beyond its most payees, for titles and notes.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::wallet::format_time;
+use crate::wallet::{PAYEES_MAX, format_time};
 use timecoin_protocol::address::address_text;
 
 /// Reads a list in which each `@` stands for another address.
