@@ -93,7 +93,7 @@ test("paying a link takes no more round trips than with time-cli", async (t) => 
 });
 
 test("a cookie goes only to loopback, or to a URL that names its user", async (context) => {
-  const fetched = context.mock.method(globalThis, "fetch", async () => new Response("", { status: 401 }));
+  const fetched = context.mock.method(globalThis, "fetch", () => Promise.resolve(new Response("", { status: 401 })));
   const cookie = join(directory(), "rpc.credentials");
   writeFileSync(cookie, "shop:secret\n");
   const own = ["127.0.0.1:1", "localhost", "[::1]", "shop@node.test"];

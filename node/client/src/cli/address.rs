@@ -30,7 +30,8 @@ enum AddressCommand {
         /// Number of addresses to make.
         #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..10_000))]
         count: u16,
-        /// Continue after the first N addresses. A restored wallet needs this once if no node has all blocks.
+        /// Continue after the first N addresses. It needs no node. A restored wallet needs it once if no node has all
+        /// blocks.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..10_000))]
         after: Option<u16>,
     },
@@ -90,14 +91,19 @@ async fn make(
     let noted = counter.read(host).await?.map(|noted| noted.max(file.count()));
     let found = search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), noted, output).await;
     // A wallet without a further key is refused below, with that reason.
-    if after.is_none()
-        && file.count() < capacity
-        && let Err(unknown) = counter.ensure_counted(host, capacity).await
-    {
-        return Err(found.err().unwrap_or(unknown));
+    if after.is_none() && file.count() < capacity {
+        let counted = counter.ensure_counted(host, capacity).await;
+        // A new wallet that has never reached a node, such as a cold one, needs none.
+        let is_cold = counted.is_ok() && state.as_ref().is_some_and(|state| !state.trust_file().exists());
+        if found.is_err() && !is_cold {
+            output.note(
+                "only a node shows which addresses a copy of this wallet has used; `--after N` states it instead",
+            );
+            return found.map(|_| Vec::new());
+        }
+        counted?;
     }
-    let risk = |error: &Error| output.warn(&format!("{error}; a copy of this wallet may have used the address"));
-    let used = found.inspect_err(risk).ok().max(noted).max(after);
+    let used = found.ok().max(noted).max(after);
     // Without the lock, concurrent commands would derive the same address. Some network file
     // systems cannot lock a directory.
     let _lock = lock_directory(directory_of(&link_target(&path))).ok();

@@ -54,7 +54,9 @@ impl HistoryArgs {
         self.period.check()?;
         let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
         if self.period.is_given() {
-            let books = chain.most_complete(|| self.period.books(&chain, &owners), |books| &books.source).await?;
+            let books = chain
+                .most_complete(|| self.period.books(&chain, &owners, self.old_chain), |books| &books.source)
+                .await?;
             let ids = self.ids(source, &chain, &books.entries, output).await?;
             self.print_books(&chain, books, &ids, output)?;
             return Ok(Exit::Ok);

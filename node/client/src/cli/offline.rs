@@ -161,13 +161,21 @@ fn checked_kind(
     let is_wallet_used = source.is_keystore() && !is_validator && source.signer(output).is_none();
     // The default wallet says nothing about a key in a device.
     let wallet = if is_wallet_used || source.keystore.is_some() { Some(source.read()?.network()) } else { None };
-    let known = [definition.map(|file| file.genesis.network), wallet, draft.description().map(|it| it.network)];
+    let known =
+        [definition.as_ref().map(|file| file.genesis.network), wallet, draft.description().map(|it| it.network)];
     let claimed = draft.network();
     match known.into_iter().flatten().find(|kind| *kind != claimed) {
         Some(kind) => Err(Error::input(format!(
             "the wallet or --genesis is for {kind:?}, and the file says {claimed:?}; nothing was signed"
         ))),
-        None => Ok(known.into_iter().flatten().next()),
+        None => {
+            // Only a keystore's keys depend on its kind. Mistaking play money for real money does no harm.
+            let is_checked = is_wallet_used
+                || claimed == NetworkKind::Mainnet
+                || definition.is_some()
+                || draft.description().is_some();
+            Ok(if is_checked { known.into_iter().flatten().next() } else { None })
+        }
     }
 }
 
@@ -211,7 +219,7 @@ pub struct SubmitArgs {
     /// Seconds to wait for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     wait: u64,
-    /// Send although a copy of the wallet has made an equal payment.
+    /// Send although a copy of the wallet has made an equal payment, or somebody has paid the request.
     #[arg(long)]
     again: bool,
     /// Send although the request has expired, or a bond or withdrawal in the file would halt the chain.

@@ -93,8 +93,8 @@ impl Period {
     }
 
     /// Reads the books from the present node. A period that is not over ends at the last whole second that has all its
-    /// blocks, so that the next export can begin there.
-    pub(super) async fn books(self, chain: &Chain, owners: &[Owner]) -> Result<Books, Error> {
+    /// blocks, so that the next export can begin there. That needs a current node, unless the chain `has_ended`.
+    pub(super) async fn books(self, chain: &Chain, owners: &[Owner], has_ended: bool) -> Result<Books, Error> {
         let since_ms = self.since.unwrap_or_default();
         let now_ms = chain.client().network_time_ms();
         if since_ms > now_ms {
@@ -105,7 +105,8 @@ impl Period {
             return Err(Error::input(format!("the period is too early: {}", beginning(chain))));
         }
         let past_end_ms = self.until.filter(|until_ms| *until_ms <= now_ms);
-        let (tip_min, tip_ms) = await_block(chain, past_end_ms.unwrap_or(since_ms)).await?;
+        let (tip_min, tip_ms) =
+            await_block(chain, past_end_ms.unwrap_or(since_ms), past_end_ms.is_none() && !has_ended).await?;
         let until_ms = self.until.unwrap_or(u64::MAX).min(tip_ms / 1_000 * 1_000);
         let query = Query { tip_min, ..Query::new(owners, Extent { since_ms, ..Extent::ALL }) };
         let mut statement = Box::pin(chain.statement_until(query, until_ms)).await?;
@@ -136,20 +137,20 @@ pub(super) fn beginning(chain: &Chain) -> String {
 pub(super) const NO_TIP: &str = "this node is of version 0.4.0 or older, and names no height with its lists. If a gateway \
     spreads the calls over several nodes, the balances may be wrong; upgrade them, or ask one directly";
 
-/// Waits for a block that is dated `time_ms` or later. Returns its height and its time.
-async fn await_block(chain: &Chain, time_ms: u64) -> Result<(u64, u64), Error> {
+/// Waits for a block that is dated `time_ms` or later, and for a current node if the block `must_be_recent`. Returns its height and its time.
+async fn await_block(chain: &Chain, time_ms: u64, must_be_recent: bool) -> Result<(u64, u64), Error> {
     let watch = Stopwatch::start(chain.host());
     let time_limit = Duration::from_millis(chain.block_delay_ms()).saturating_add(LAG_WAIT);
     let mut is_told = false;
     loop {
         let view = chain.client().view().await?;
-        if view.info.time_ms >= time_ms {
+        if view.info.time_ms >= time_ms && (!must_be_recent || chain.ensure_recent(&view).is_ok()) {
             return Ok((view.info.blocks.0, view.info.time_ms));
         }
         if watch.elapsed() >= time_limit {
             return Err(view.behind());
         }
-        if !std::mem::replace(&mut is_told, true) {
+        if view.info.time_ms < time_ms && !std::mem::replace(&mut is_told, true) {
             chain.host().notify(&format!("waiting for the first block after {}", date(time_ms)));
         }
         chain.host().sleep(BLOCK_POLL_INTERVAL).await;

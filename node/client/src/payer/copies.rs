@@ -133,10 +133,11 @@ impl Wallet {
         Ok(copies)
     }
 
-    /// Fails if a copy has paid the order of a draft while its file was away.
+    /// Fails if a copy has paid the order of a draft while its file was away, or anybody its request for one order.
     pub(super) async fn check_draft(
         &self,
         body: &TransactionBody,
+        has_deadline: bool,
         record: &Record,
         open: &Open<'_>,
         observer: &mut impl Observer,
@@ -151,6 +152,9 @@ impl Wallet {
         let search =
             Search { wallet: self, addresses: self.known_owners().await?.len(), key, open, resumed: Some(record) };
         let mut result = search.run().await?.check(facts.again, |text| observer.warning(&text));
+        if result.is_ok() && has_deadline && !facts.again {
+            result = self.refuse_paid_meanwhile(body, record).await;
+        }
         if result.is_ok() && facts.is_refund {
             match self.excess_of_refund(body).await {
                 Ok(None) => {}

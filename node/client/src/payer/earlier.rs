@@ -115,9 +115,11 @@ impl Wallet {
             return Ok((sightings, None));
         }
         let gap = self.chain.ensure_complete(&listing, 0, from_ms).await.err();
-        // Fail if the node lacks blocks since the payment request's date, as they may hold a payment of it. For a
-        // request without a date, a warning must do: only an archive node could rule out every block.
-        let is_refused = must_know || gap.is_some() && order.since_ms > 0;
+        // Fail if the node lacks blocks since the payment request's date, or says that it lags, as it may then miss a
+        // payment of it. For a request without a date, a warning must do: only an archive node could rule out every
+        // block. So it must for an old last block, which may only show that the payer's clock is wrong.
+        let may_miss = gap.is_some() || listing.view.info.initialblockdownload;
+        let is_refused = must_know || may_miss && order.since_ms > 0;
         match gap.or(self.chain.ensure_recent(&listing.view).err()) {
             Some(doubt) if is_refused => Err(doubt),
             doubt => Ok((sightings, doubt)),
@@ -144,6 +146,16 @@ impl Wallet {
                 last.txid
             )
         }))
+    }
+
+    /// Fails if anybody has paid the request of a draft since that was made.
+    pub(super) async fn refuse_paid_meanwhile(&self, draft: &TransactionBody, record: &Record) -> Result<(), Error> {
+        let Some(Output { amount, lock }) = draft.outputs.first().copied() else { return Ok(()) };
+        let once = Order::once(Payment { to: *lock.owner(), amount, memo: draft.memo.clone() });
+        let order = Order { due: Some(amount), since_ms: record.facts.tried_ms, ..once };
+        let (sightings, _) = self.look_up(&self.start(&order).await?).await?;
+        let other = sightings.iter().find(|seen| seen.proven.is_some() && !record.has(seen.txid));
+        other.map_or(Ok(()), |seen| Err(Error::AlreadyPaid(seen.txid)))
     }
 
     /// Returns the outputs that an order has to pay now, or the step that comes first.

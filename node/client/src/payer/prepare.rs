@@ -61,7 +61,11 @@ impl Wallet {
         let offer = Box::pin(self.offer(run, resumed.as_ref(), &reserved(&open))).await?;
         let (copied, sightings) =
             join(Box::pin(self.find_copied(run, &open, resumed.as_ref())), Box::pin(self.look_up(run))).await;
-        let (sightings, doubt) = sightings?;
+        let (sightings, doubt) = match sightings {
+            // A busy node is often current again a moment later, and a customer is waiting.
+            Err(behind @ Error::Behind { .. }) if order.kind == Kind::Once => return Ok(Step::Wait(behind)),
+            found => found?,
+        };
         run.warn_of(doubt);
         let outputs = match self.outputs_due(run, &open, resumed.as_ref(), &sightings).await? {
             Break(step) => return Ok(step),

@@ -313,7 +313,8 @@ impl Wallet {
             let mut open = self.journal.lock().await?;
             if let Some(mut record) = open.take(is_reserved) {
                 record.facts.again |= again;
-                Box::pin(self.check_draft(&transaction.body, &record, &open, observer)).await?;
+                let has_deadline = draft.remarks.deadline_ms.is_some();
+                Box::pin(self.check_draft(&transaction.body, has_deadline, &record, &open, observer)).await?;
                 record.facts.stage = Stage::Signed;
                 record.save(None).await?;
             }

@@ -211,8 +211,8 @@ impl Wallet {
     ///
     /// # Errors
     /// [`Error::UnknownAddresses`] if the state directory is new and no node has all blocks, since an emptied address
-    /// shows only there; see [`skip_addresses`](Self::skip_addresses). The node does not answer, or the wallet has no
-    /// further key.
+    /// shows only there; see [`skip_addresses`](Self::skip_addresses). The node does not answer or lags, or the wallet
+    /// has no further key.
     pub async fn new_address(&self) -> Result<Address, Error> {
         let host = self.chain.host();
         if self.counter.read(host).await?.is_none() {
@@ -220,8 +220,9 @@ impl Wallet {
             self.counter.raise(host, |noted| noted.max(self.keys.listed)).await?;
         }
         let (owners, survey) = self.search().await?;
-        if self.keys.can_grow() && self.counter.ensure_counted(host, self.keys.capacity()).await.is_err() {
-            return self.chain.ensure_recent(&survey.view).and(Err(Error::UnknownAddresses));
+        self.chain.ensure_recent(&survey.view)?;
+        if self.keys.can_grow() {
+            self.counter.ensure_counted(host, self.keys.capacity()).await?;
         }
         let used = owners.len();
         let count = self.counter.raise(host, |noted| noted.max(used) + 1).await?;

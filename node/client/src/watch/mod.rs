@@ -254,8 +254,10 @@ impl Watcher {
         let view = self.client.prefer(self.client.view().await?, &|view| view.info.first_block.0 <= 1).await;
         // An invented height must not skip later blocks too.
         let first = shown_from(view.info.first_block.0).min(chain.network().blocks.saturating_add(1));
-        // A wallet is not asked for old money, which may be its own change.
-        if first > 1 && (has_run || !self.is_wallet && chain.had_money(&self.addresses.owners().await?, first).await?) {
+        let owners = self.addresses.owners().await?;
+        // A wallet's first address may hold only what the wallet has swept there itself.
+        let receiving = owners.get(usize::from(self.is_wallet)..).unwrap_or_default();
+        if first > 1 && (has_run || !receiving.is_empty() && chain.had_money(receiving, first).await?) {
             return Err(Error::Limit(format!(
                 "the watcher has no progress, and would miss the payments below block {first}, which the node lacks; \
                  add an archive node, or skip them with `--from {first}`"

@@ -135,7 +135,11 @@ fn a_restored_wallet_hands_out_no_address_that_was_paid() {
     let new = net.cli("address new").ok();
     assert!(!given.contains(&new.out) && new.err.contains("a copy of this wallet"), "{}", new.err);
     let closed = timecoin_harness::Port::reserve();
-    assert!(net.cli(&format!("--rpc http://{} address new", closed.address())).ok().err.contains("may have used"));
+    let offline = |more: &str| net.cli(&format!("--rpc http://{} address new {more}", closed.address()));
+    shell(&net, RESTORE);
+    net.cli("balance").ok();
+    offline("").fails_with("`--after N`");
+    assert_eq!(offline("--after 301").ok().out, new.out);
 }
 
 #[test]
@@ -178,6 +182,19 @@ fn a_file_is_not_submitted_after_a_copy_has_paid_its_order() {
         hot(&net, "submit file").fails_with(&format!("has made an equal payment, {txid}"));
         assert!(hot(&net, "submit file --again").ok().err.contains(&txid));
     }
+}
+
+#[test]
+fn a_file_for_one_order_is_not_submitted_after_somebody_else_has_paid_that() {
+    let net = Net::new();
+    let (cold, shop) = (cold_wallet(&net), net.address(SHOP));
+    let link = net.cli(&format!("request {shop} --amount 2 --reference a --expires 1h")).first_line();
+    hot(&net, &format!("pay {link} --unsigned file")).ok();
+    cold("sign file --yes").ok();
+    let txid = net.cli(&format!("{} pay {link}", by(ANN))).first_line();
+    hot(&net, "submit file").fails_with(&format!("already paid by {txid}"));
+    assert_eq!(net.money(&shop), 2 * TIME);
+    hot(&net, "submit file --again").ok();
 }
 
 #[test]

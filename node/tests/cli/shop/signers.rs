@@ -163,6 +163,9 @@ fn a_file_cannot_pass_its_network_off_as_another() {
     for options in ["--keystore device.json", "--genesis net/genesis.toml"] {
         sign(&file, options).fails_with("is for Devnet, and the file says Testnet");
     }
+    // The device's wallet for rehearsals says nothing about the network whose hash gets signed.
+    file["network"] = json!("devnet");
+    assert!(sign(&file, "--keystore device.json").ok().err.contains("may be REAL MONEY"));
     device(&net, "send $PAYEE 1 --unsigned new.json").ok();
     device(&net, "sign new.json --yes").ok();
 }

@@ -30,7 +30,10 @@ fn a_watcher_without_its_progress_delivers_the_earlier_payments_or_refuses_to_st
     let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
     let shop = net.address(SHOP);
     let old = net.send(ANN, &shop, "1");
+    net.create_wallet();
+    net.send(ANN, &net.cli("address new").first_line(), "1");
     let (_young, _port, young) = net.join_late();
+    net.cli(&line("", &young).replace(" p ", " whole ")).fails_with("would miss the payments below block");
     let lose = |files: &str| drop(run(command("rm").arg("-rf").args(files.split(' ')).current_dir(&net.home)).ok());
     for lost in ["p", "p p.state"] {
         assert_reports_first(&net, &line(&shop, ""), &old);

@@ -79,6 +79,9 @@ fn a_node_that_lags_gives_no_negative_answer() {
             .err
             .contains("may not know later payments")
     );
+    let period = format!("--rpc {lagging} history {shop} --since 2020");
+    net.cli(&period).fails_with("is behind the network");
+    net.cli(&format!("{period} --old-chain")).ok();
     for (url, is_current) in [(lagging, false), (net.url(), true)] {
         assert_eq!(net.cli(&format!("--json --rpc {url} balance {}", net.address(ANN))).json()["current"], is_current);
     }
@@ -96,4 +99,17 @@ fn a_node_of_an_earlier_release_that_hears_no_quorum_gives_no_negative_answer() 
         answer
     });
     net.cli(&format!("--rpc {earlier} balance {}", net.address(SHOP))).fails_with("cut off");
+}
+
+#[test]
+fn a_request_for_one_order_is_not_paid_at_a_node_that_may_have_missed_its_payment() {
+    let net = Net::new();
+    let link = net.cli(&format!("request {} --amount 2 --reference a --expires 1h", net.address(SHOP))).first_line();
+    let behind = liar(&net, |_, honest| {
+        let mut answer = honest();
+        answer.pointer_mut("/result/current").into_iter().for_each(|current| *current = json!(false));
+        answer
+    });
+    net.cli(&format!("{} --rpc {behind} pay {link} --wait 1", by(ANN))).fails_with("is behind the network");
+    assert_eq!(net.money(&net.address(SHOP)), 0);
 }
