@@ -291,4 +291,10 @@ mod tests {
         draft.sign(&keys);
         assert!(draft.to_string().parse::<Draft>().unwrap().missing().is_empty());
     }
+
+    #[test]
+    fn a_stored_draft_still_describes_its_network() {
+        let draft: Draft = include_str!("../../tests/data/draft-described.json").parse().unwrap();
+        assert_eq!(draft.description().map(|genesis| genesis.name.as_str()), Some("dev"));
+    }
 }
