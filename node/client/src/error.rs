@@ -294,7 +294,8 @@ impl Error {
                 Some(format!("add an archive node of a current version to --rpc{}", later.unwrap_or_default()))
             }
             Self::UnknownAddresses => Some(
-                "add an archive node to --rpc, or say once how many addresses it has handed out at most, with `--after N`"
+                "say once how many addresses it has handed out at most, with `--after N`. An archive node in --rpc shows \
+                 them too, unless the wallet has money in the genesis"
                     .to_owned(),
             ),
             Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),

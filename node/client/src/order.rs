@@ -1,7 +1,7 @@
 //! Orders: the payees, memo and limits of a payment, before any coin is chosen.
 
 use crate::safeguard::{Safeguard, is_removed};
-use crate::wallet::Payment;
+use crate::wallet::{OneOrder, Payment};
 use crate::{Error, Invoice};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
@@ -170,6 +170,13 @@ impl Order {
 
     pub(crate) const fn is_once(&self) -> bool {
         matches!(self.kind, Kind::Once | Kind::Refund)
+    }
+
+    /// Returns the request, if it is for one order. One that lacks an amount, a reference or a deadline may be a printed
+    /// code for many payers.
+    pub(crate) fn one_order(&self) -> Option<OneOrder> {
+        let is_one = self.kind == Kind::Once && !self.memo.is_empty() && self.deadline_ms < u64::MAX;
+        is_one.then_some(OneOrder { due: self.due?, since_ms: self.since_ms })
     }
 
     /// Returns the first payee and its amount.

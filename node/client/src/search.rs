@@ -29,6 +29,8 @@ const SEARCHED: &str = "searched ";
 const SEEN: &str = "seen ";
 /// Start of a line with the user's own count of the addresses that were handed out. Versions up to 0.7.0 skip it.
 const STATED: &str = "stated ";
+/// Start of a line with the date at which the phrase was made, in milliseconds. Versions up to 0.7.0 skip it.
+const BORN: &str = "born ";
 /// The first block of a search that has missed nothing. Block 1 is later for a wallet that a relaunch has carried over.
 pub(crate) const BIRTH: u64 = 0;
 /// The first block of a search that has not taken place.
@@ -52,16 +54,16 @@ impl Chain {
         mut recheck: Recheck,
         mut derive: impl FnMut(usize) -> Result<Vec<Owner>, Error>,
     ) -> Result<(Vec<Owner>, Survey), Error> {
-        let noted = counter.read(self.host()).await?;
-        let searched = counter.searched(self.host()).await?;
+        let notes = counter.notes(self.host()).await?;
+        let noted = notes.count();
         let mut used = listed.max(noted.unwrap_or_default());
         let mut wanted = if is_removed(Safeguard::FullSearch) { used + GAP } else { extent.max(used + GAP) };
         loop {
             let mut owners = derive(wanted.min(ADDRESSES_MAX))?;
             let covered = extent.min(owners.len());
-            let known_from = counter.searched_from(self.host(), covered).await?;
+            let known_from = notes.searched_from(covered);
             // A search within the gap limit adds nothing to the record.
-            let may_learn = counter.0.is_some() && (searched < covered || extent >= ADDRESSES_MAX);
+            let may_learn = counter.0.is_some() && (notes.searched() < covered || extent >= ADDRESSES_MAX);
             // A wallet without a sign of use gets no record. It needs the cache then, unless an archive can settle it.
             let doubted_below = if noted.is_some() { known_from } else { known_from.min(2) };
             let mut thorough = None;
@@ -79,7 +81,7 @@ impl Chain {
             // A first search that finds nothing is repeated, since the node may have been wrong.
             if (noted.is_some() || survey.used > 0) && self.ensure_recent(&survey.view).is_ok() {
                 // The notes only save time, and the directory may be read-only.
-                let is_noted = noted >= Some(used) || counter.raise(self.host(), |_| used).await.is_ok();
+                let is_noted = noted >= Some(used) || counter.raise(self.host(), used, 0).await.is_ok();
                 let first = survey.known_from.map(|first| first.max(shown_from(survey.view.info.first_block.0)));
                 let first = match first {
                     _ if is_removed(Safeguard::SearchBlocks) => BIRTH,
@@ -130,9 +132,10 @@ impl Counter {
         self.0.as_ref().map(|file| file.with_extension("funded"))
     }
 
-    async fn text(&self, host: &dyn Host) -> Result<String, Error> {
-        let Some(file) = self.0.clone() else { return Ok(String::new()) };
-        Ok(host.read(file).await?.unwrap_or_default())
+    /// Reads the file.
+    pub(crate) async fn notes(&self, host: &dyn Host) -> Result<Notes, Error> {
+        let Some(file) = self.0.clone() else { return Ok(Notes(String::new())) };
+        Ok(Notes(host.read(file).await?.unwrap_or_default()))
     }
 
     async fn append(&self, host: &dyn Host, text: String) -> Result<(), Error> {
@@ -140,59 +143,14 @@ impl Counter {
         lock(host, file).await?.append(text).await
     }
 
-    /// Returns the numbers of the lines that begin with `label`, oldest first.
-    async fn lines(&self, host: &dyn Host, label: &str) -> Result<Vec<usize>, Error> {
-        let text = self.text(host).await?;
-        let counts = text.lines().filter_map(|line| content(line, label)?.parse().ok());
-        Ok(counts.map(|count: usize| count.min(ADDRESSES_MAX)).collect())
-    }
-
-    pub(crate) async fn read(&self, host: &dyn Host) -> Result<Option<usize>, Error> {
-        Ok(self.lines(host, "").await?.into_iter().max())
-    }
-
-    /// Returns the count with which the file began.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) async fn first(&self, host: &dyn Host) -> Result<Option<usize>, Error> {
-        Ok(self.lines(host, "").await?.first().copied())
-    }
-
-    /// Returns the number of first addresses among which none was used beyond the count.
-    pub(crate) async fn searched(&self, host: &dyn Host) -> Result<usize, Error> {
-        Ok(self.undoubted(host, SEARCHED).await?.unwrap_or_default())
-    }
-
-    /// Returns the highest number in the lines that begin with `label`, and follow the last [doubt](Self::doubt).
-    async fn undoubted(&self, host: &dyn Host, label: &str) -> Result<Option<usize>, Error> {
-        let text = self.text(host).await?;
-        let doubt = format!("{ADDRESSES_MAX} {NEVER}");
-        let lines = text.lines().rev().take_while(|line| content(line, SEEN) != Some(&doubt));
-        Ok(lines
-            .filter_map(|line| content(line, label)?.parse().ok())
-            .map(|count: usize| count.min(ADDRESSES_MAX))
-            .max())
-    }
-
-    /// Fails unless the count includes every used address of a wallet with this `capacity`.
-    pub(crate) async fn ensure_counted(&self, host: &dyn Host, capacity: usize) -> Result<(), Error> {
-        let is_known =
-            self.searched_from(host, capacity).await? == BIRTH || self.undoubted(host, STATED).await?.is_some();
-        if is_known { Ok(()) } else { Err(Error::UnknownAddresses) }
+    /// Records that the phrase is new, and so has neither used addresses nor earlier payments.
+    pub(crate) async fn note_birth(&self, host: &dyn Host) -> Result<(), Error> {
+        self.append(host, format!("\n1;\n{SEARCHED}{ADDRESSES_MAX};\n{BORN}{};", host.now_ms())).await
     }
 
     /// Records the user's word that at most `count` addresses were handed out. Searches do not rely on it.
     pub(crate) async fn state(&self, host: &dyn Host, count: usize) -> Result<(), Error> {
         self.append(host, format!("\n{count};\n{STATED}{count};")).await
-    }
-
-    /// Returns the first block of the latest search that covered the first `addresses`.
-    pub(crate) async fn searched_from(&self, host: &dyn Host, addresses: usize) -> Result<u64, Error> {
-        let search = |line: &str| {
-            let whole = content(line, SEARCHED).map(|count| (count, "0"));
-            let (count, first) = whole.or_else(|| content(line, SEEN)?.split_once(' '))?;
-            if count.parse::<usize>().ok()? < addresses { None } else { first.parse().ok() }
-        };
-        Ok(self.text(host).await?.lines().rev().find_map(search).unwrap_or(NEVER))
     }
 
     /// Records that the first `count` addresses were searched from the block `first` on.
@@ -211,31 +169,81 @@ impl Counter {
     /// Applies the gap limit from now on, without taking any address for searched.
     #[cfg(target_family = "wasm")]
     pub(crate) async fn limit(&self, host: &dyn Host) -> Result<(), Error> {
-        if self.searched(host).await? == ADDRESSES_MAX {
+        let notes = self.notes(host).await?;
+        if notes.searched() == ADDRESSES_MAX {
             return Ok(());
         }
         // `NEVER` would be read as a doubt.
-        let first = self.searched_from(host, ADDRESSES_MAX).await?.min(NEVER - 1);
+        let first = notes.searched_from(ADDRESSES_MAX).min(NEVER - 1);
         self.append(host, format!("\n{SEARCHED}{ADDRESSES_MAX};\n{SEEN}{ADDRESSES_MAX} {first};")).await
     }
 
-    /// Returns the number of addresses at which money may arrive, for a wallet that has `listed` some of its `capacity`.
-    pub(crate) async fn extent(&self, host: &dyn Host, listed: usize, capacity: usize) -> Result<usize, Error> {
-        // Read before the count, which a search raises before it notes its end.
-        if self.searched(host).await? < capacity {
-            return Ok(capacity);
-        }
-        Ok(listed.max(self.read(host).await?.unwrap_or_default()) + GAP)
-    }
-
-    /// Raises the count to what `next` makes of the present one, and returns that.
-    pub(crate) async fn raise(&self, host: &dyn Host, next: impl FnOnce(usize) -> usize) -> Result<usize, Error> {
-        let Some(file) = self.0.clone() else { return Ok(next(0)) };
+    /// Raises the count to at least `used`, adds `new` to it, and returns the result.
+    pub(crate) async fn raise(&self, host: &dyn Host, used: usize, new: usize) -> Result<usize, Error> {
+        let Some(file) = self.0.clone() else { return Ok(used + new) };
         let claim = lock(host, file).await?;
-        let count = next(self.read(host).await?.unwrap_or_default());
+        let count = self.notes(host).await?.count().unwrap_or_default().max(used) + new;
         claim.append(format!("\n{count};")).await?;
         Ok(count)
     }
+}
+
+/// The content of a [`Counter`] at one moment.
+pub(crate) struct Notes(String);
+
+impl Notes {
+    /// Returns the number of addresses that were handed out or found in use.
+    pub(crate) fn count(&self) -> Option<usize> {
+        highest(&self.0, "")
+    }
+
+    /// Returns the lines after the last [doubt](Counter::doubt).
+    fn undoubted(&self) -> &str {
+        self.0.split(&format!("{SEEN}{ADDRESSES_MAX} {NEVER};")).last().unwrap_or_default()
+    }
+
+    /// Returns the number of first addresses among which none was used beyond the count.
+    pub(crate) fn searched(&self) -> usize {
+        highest(self.undoubted(), SEARCHED).unwrap_or_default()
+    }
+
+    /// Returns the first block of the latest search that covered the first `addresses`.
+    pub(crate) fn searched_from(&self, addresses: usize) -> u64 {
+        let search = |line: &str| {
+            let whole = content(line, SEARCHED).map(|count| (count, "0"));
+            let (count, first) = whole.or_else(|| content(line, SEEN)?.split_once(' '))?;
+            if count.parse::<usize>().ok()? < addresses { None } else { first.parse().ok() }
+        };
+        self.0.lines().rev().find_map(search).unwrap_or(NEVER)
+    }
+
+    /// Returns the number of addresses at which money may arrive, for a wallet that has `listed` some of its `capacity`.
+    pub(crate) fn extent(&self, listed: usize, capacity: usize) -> usize {
+        if self.searched() < capacity { capacity } else { listed.max(self.count().unwrap_or_default()) + GAP }
+    }
+
+    /// Fails unless the count includes every used address of a wallet with this `capacity`.
+    pub(crate) fn ensure_counted(&self, capacity: usize) -> Result<(), Error> {
+        let is_known = self.searched_from(capacity) == BIRTH || highest(self.undoubted(), STATED).is_some();
+        if is_known { Ok(()) } else { Err(Error::UnknownAddresses) }
+    }
+
+    /// Returns the date of [`Counter::note_birth`].
+    pub(crate) fn born_ms(&self) -> Option<u64> {
+        self.0.lines().find_map(|line| content(line, BORN)?.parse().ok())
+    }
+
+    /// Returns whether the file began with one address, and has only counts.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn has_only_counted(&self) -> bool {
+        !self.0.contains(char::is_alphabetic) && self.0.lines().find_map(|line| content(line, "")) == Some("1")
+    }
+}
+
+/// Returns the highest number of addresses in the lines that begin with `label`.
+fn highest(text: &str, label: &str) -> Option<usize> {
+    let counts = text.lines().filter_map(|line| content(line, label)?.parse().ok());
+    counts.max().map(|count: usize| count.min(ADDRESSES_MAX))
 }
 
 /// Returns the content of a complete line of the [`Counter`] that begins with `label`.
@@ -253,13 +261,13 @@ mod tests {
     async fn a_torn_count_is_no_count() {
         let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
         let counter = Counter::new(Some(state.path()), Owner([1; 20]));
-        counter.raise(host, |_| 126).await.unwrap();
+        counter.raise(host, 126, 0).await.unwrap();
         let file = counter.0.as_ref().unwrap();
         let text = std::fs::read_to_string(file).unwrap();
-        assert_eq!((text.as_str(), counter.read(host).await.unwrap()), ("\n126;", Some(126)));
+        assert_eq!((text.as_str(), counter.notes(host).await.unwrap().count()), ("\n126;", Some(126)));
         for length in (0..text.len()).rev() {
             std::fs::write(file, &text[..length]).unwrap();
-            assert_eq!(counter.read(host).await.unwrap(), None);
+            assert_eq!(counter.notes(host).await.unwrap().count(), None);
         }
     }
 
@@ -268,8 +276,8 @@ mod tests {
         let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
         let counter = Counter::new(Some(state.path()), Owner([1; 20]));
         let known = async || {
-            let first = counter.searched_from(host, ADDRESSES_MAX).await.unwrap();
-            (first, counter.extent(host, 1, ADDRESSES_MAX).await.unwrap())
+            let first = counter.notes(host).await.unwrap().searched_from(ADDRESSES_MAX);
+            (first, counter.notes(host).await.unwrap().extent(1, ADDRESSES_MAX))
         };
         counter.note_search(host, 300, BIRTH).await.unwrap();
         assert_eq!(known().await, (NEVER, ADDRESSES_MAX));
@@ -278,7 +286,7 @@ mod tests {
         counter.note_search(host, ADDRESSES_MAX, BIRTH).await.unwrap();
         assert_eq!(known().await, (BIRTH, 1 + GAP));
         counter.doubt(host).await;
-        assert_eq!((known().await, counter.read(host).await.unwrap()), ((NEVER, ADDRESSES_MAX), None));
+        assert_eq!((known().await, counter.notes(host).await.unwrap().count()), ((NEVER, ADDRESSES_MAX), None));
         counter.note_search(host, ADDRESSES_MAX, 70).await.unwrap();
         assert_eq!(known().await, (70, ADDRESSES_MAX));
     }
@@ -288,10 +296,14 @@ mod tests {
         let (state, host) = (tempfile::tempdir().unwrap(), &System::without_nodes());
         let counter = Counter::new(Some(state.path()), Owner([1; 20]));
         std::fs::copy("tests/data/stated.used", counter.0.as_ref().unwrap()).unwrap();
-        counter.ensure_counted(host, ADDRESSES_MAX).await.unwrap();
-        let extent = counter.extent(host, 1, ADDRESSES_MAX).await.unwrap();
-        assert_eq!((counter.read(host).await.unwrap(), extent), (Some(8), ADDRESSES_MAX));
+        counter.notes(host).await.unwrap().ensure_counted(ADDRESSES_MAX).unwrap();
+        assert_eq!(counter.notes(host).await.unwrap().born_ms(), Some(1_799_179_200_000));
+        let extent = counter.notes(host).await.unwrap().extent(1, ADDRESSES_MAX);
+        assert_eq!((counter.notes(host).await.unwrap().count(), extent), (Some(8), ADDRESSES_MAX));
         counter.doubt(host).await;
-        assert!(matches!(counter.ensure_counted(host, ADDRESSES_MAX).await, Err(Error::UnknownAddresses)));
+        assert!(matches!(
+            counter.notes(host).await.unwrap().ensure_counted(ADDRESSES_MAX),
+            Err(Error::UnknownAddresses)
+        ));
     }
 }

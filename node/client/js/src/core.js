@@ -36,7 +36,8 @@ const decoder = new TextDecoder();
  */
 function encode(args) {
   try {
-    return JSON.stringify(args, (_, value) => {
+    return JSON.stringify(args, function (key, value) {
+      if (this[key] instanceof Date) return { $date: +this[key] };
       if (typeof value === "bigint") return { $units: String(value) };
       const isLost = typeof value === "number" ? !Number.isFinite(value) : /function|symbol/.test(typeof value);
       return isLost ? {} : value;

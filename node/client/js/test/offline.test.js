@@ -28,7 +28,7 @@ test("the phrases of BIP-39's vectors give the addresses of time-cli", async () 
     const first = (await cli("address")).trim();
     // The node is only asked which addresses are used.
     const rpc = await serve((_, response) => response.writeHead(404).end());
-    const further = (await cli(`--rpc ${rpc} address new --count 2`)).trim().split("\n");
+    const further = (await cli(`--rpc ${rpc} address new --after 1 --count 2`)).trim().split("\n");
     assert.deepEqual(await deriveAddresses(phrases[at], { network, count: 3 }), [first, ...further]);
   }
   await fails(deriveAddresses(phrases[0], { network: "devnet", count: 1e9 }), "invalid-input", "10000");

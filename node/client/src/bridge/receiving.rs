@@ -78,32 +78,36 @@ pub(super) async fn balance(session: &Session, mut arguments: Arguments) -> Resu
 
 pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
     let since_ms = arguments.time_ms("since")?.unwrap_or_default();
-    let (owners, extent) = wanted_history(session, arguments).await?;
+    let (account, owners, extent) = wanted_history(session, arguments).await?;
     let extent = Extent { since_ms, ..extent };
     let chain = &session.chain;
+    let born_ms = match account {
+        Account::Address(_) => None,
+        Account::Wallet(wallet) => wallet.counter.notes(chain.host()).await?.born_ms(),
+    };
     // The package shows no balances.
     let statement = chain.most_complete(|| chain.excerpt(Query::new(&owners, extent)), |statement| statement).await?;
-    statement.ensure_whole()?;
+    statement.ensure_whole(born_ms)?;
     chain.ensure_recent(&statement.listing.view)?;
     Ok(statement.entries.into_iter().map(entry).collect())
 }
 
 /// Returns a history without slashings. The pages cannot bond, so phones need not load that code.
 pub(super) async fn transactions(session: &Session, arguments: Arguments) -> Result<Value, Error> {
-    let (owners, extent) = wanted_history(session, arguments).await?;
+    let (_, owners, extent) = wanted_history(session, arguments).await?;
     let read = || session.chain.checked_list(&owners, extent);
     Ok(session.chain.client().at_any_node(read).await?.entries.into_iter().map(entry).collect())
 }
 
-async fn wanted_history(session: &Session, mut arguments: Arguments) -> Result<(Vec<Owner>, Extent), Error> {
+async fn wanted_history(session: &Session, mut arguments: Arguments) -> Result<(Account, Vec<Owner>, Extent), Error> {
     let account = Account::named(session, &mut arguments)?;
     let count = arguments.count("limit")?.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
     arguments.finish()?;
-    let owners = match account {
-        Account::Address(owner) => vec![owner],
+    let owners = match &account {
+        Account::Address(owner) => vec![*owner],
         Account::Wallet(wallet) => wallet.owners().await?,
     };
-    Ok((owners, Extent { count, ..Extent::ALL }))
+    Ok((account, owners, Extent { count, ..Extent::ALL }))
 }
 
 fn movement(Movement { kind, address, amount }: Movement) -> Value {
@@ -255,8 +259,8 @@ pub(super) async fn payments(session: &Session, call: u64, mut arguments: Argume
         if first > next {
             return Err(Error::input(format!("`from` would skip payments, since the node's next block is {next}")));
         }
-        watcher.from = from;
     }
+    watcher.from = from;
     let receive = async |payment: Incoming| {
         if let (Some(wallet), Ok((owner, _))) = (&wallet, read_address(&payment.address)) {
             // The note only widens the search.

@@ -10,9 +10,7 @@
 
 use super::host::JavaScript;
 use super::values::{Arguments, date, network, object, text};
-use crate::balance::ADDRESSES_MAX;
 use crate::networks::is_disposable;
-use crate::search::BIRTH;
 use crate::wallet::Phrase;
 use crate::{Chain, Client, Error, Trust, Wallet};
 use serde_json::Value;
@@ -73,9 +71,7 @@ impl Session {
         let state = Path::new(if is_dev { "dev" } else { "wallets" });
         let wallet = Wallet::from_phrase(self.chain.duplicate(), phrase, Some(state))?;
         if entropy.is_some() {
-            // A new phrase has no used addresses to search for.
-            wallet.note_used(wallet.home()).await?;
-            wallet.counter.note_search(self.chain.host(), ADDRESSES_MAX, BIRTH).await?;
+            wallet.counter.note_birth(self.chain.host()).await?;
         }
         if !is_dev {
             // After a relaunch, ids and requests stay paid.

@@ -53,12 +53,9 @@ impl Arguments {
         self.take(name, "a whole number, and not negative", Value::as_u64)
     }
 
-    /// Takes a `Date`, which arrives in RFC 3339, as milliseconds since 1970 UTC.
+    /// Takes a `Date`, as milliseconds since 1970 UTC.
     pub(super) fn time_ms(&mut self, name: &str) -> Result<Option<u64>, Error> {
-        self.take(name, "a Date from 1970 on", |value| {
-            let date = humantime::parse_rfc3339(value.as_str()?).ok()?;
-            date.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis().try_into().ok()
-        })
+        self.take(name, "a Date", |value| value.get("$date")?.as_u64())
     }
 
     /// Takes an amount. A string could mean TIME or units, and a number may have been rounded.

@@ -1,5 +1,6 @@
 //! `time-cli address`.
 
+use super::keystore::SPARE_KEYS;
 use super::node_args::NodeArgs;
 use super::output::Output;
 use super::source::WalletSource;
@@ -61,7 +62,7 @@ async fn search(
     let connected = source.connect(node, output).await?;
     if known.is_none() {
         // Without a count, a search that finds no use leaves no record.
-        counter(connected.state.as_ref(), connected.home).raise(connected.chain.host(), |noted| noted.max(1)).await?;
+        counter(connected.state.as_ref(), connected.home).raise(connected.chain.host(), 1, 0).await?;
     }
     let mut found = source.search(connected, unlocked, known.is_none(), output).await?;
     if known.is_some_and(|known| found.owners.len() > known) {
@@ -88,11 +89,11 @@ async fn make(
     let unlocked = if let WalletFile::Keystore(keystore) = &file { Some(source.unlock(keystore)?) } else { None };
     let capacity = if let WalletFile::WatchOnly(wallet) = &file { wallet.keys.len() } else { ADDRESSES_MAX };
     recognize_created(host, &file, state.as_ref()).await?;
-    let noted = counter.read(host).await?.map(|noted| noted.max(file.count()));
+    let noted = counter.notes(host).await?.count().map(|noted| noted.max(file.count()));
     let found = search(node, source, unlocked.as_ref().map(|(wallet, _)| wallet), noted, output).await;
     // A wallet without a further key is refused below, with that reason.
     if after.is_none() && file.count() < capacity {
-        let counted = counter.ensure_counted(host, capacity).await;
+        let counted = counter.notes(host).await?.ensure_counted(capacity);
         // A new wallet that has never reached a node, such as a cold one, needs none.
         let is_cold = counted.is_ok() && state.as_ref().is_some_and(|state| !state.trust_file().exists());
         if found.is_err() && !is_cold {
@@ -113,10 +114,13 @@ async fn make(
     let known = file.known_owners(state.as_ref())?.len();
     let addresses = match (file, unlocked) {
         (WalletFile::Keystore(_), Some((_, passphrase))) => {
-            if let Some(keys) = exported(state.as_ref()).filter(|keys| end > *keys && end <= ADDRESSES_MAX) {
+            // The export of one key is for a group, and watches nothing.
+            if let Some(keys) = exported(state.as_ref()).filter(|keys| (2..end).contains(keys) && end <= ADDRESSES_MAX)
+            {
+                let wanted = (end + SPARE_KEYS).min(ADDRESSES_MAX);
                 return Err(Error::input(format!(
                     "the watch-only wallet has only {keys} keys, and would miss payments to further addresses; bring \
-                     its file here, and extend it with `time-cli wallet export FILE --keys {end}`"
+                     its file here, and extend it with `time-cli wallet export FILE --keys {wanted}`"
                 )));
             }
             let mut wallet = Keystore::read(&path)?.unlock(&passphrase)?;
@@ -147,6 +151,6 @@ async fn make(
     if after.is_some() {
         counter.state(host, first).await?;
     }
-    counter.raise(host, |noted| noted.max(end)).await?;
+    counter.raise(host, end, 0).await?;
     Ok(addresses.into_iter().skip(first).collect())
 }

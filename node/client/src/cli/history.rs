@@ -2,7 +2,7 @@
 
 use super::node_args::NodeArgs;
 use super::output::{Output, print, table};
-use super::period::{Books, NO_TIP, Period, beginning};
+use super::period::{Books, NO_TIP, Period, await_block, beginning};
 use super::search::Found;
 use super::source::WalletSource;
 use crate::exit::Exit;
@@ -51,8 +51,17 @@ pub struct HistoryArgs {
 
 impl HistoryArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
+        let result = Box::pin(self.show(node, source, output)).await;
+        if matches!(result, Err(Error::Behind { .. })) && !self.old_chain {
+            output.note("if the chain has stopped for good, `--old-chain` ends the history at its last block");
+        }
+        result
+    }
+
+    async fn show(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         self.period.check()?;
-        let Found { chain, owners, .. } = source.find(self.address.as_deref(), false, node, output).await?;
+        let Found { chain, owners, born_ms, survey } =
+            source.find(self.address.as_deref(), false, node, output).await?;
         if self.period.is_given() {
             let books = chain
                 .most_complete(|| self.period.books(&chain, &owners, self.old_chain), |books| &books.source)
@@ -61,13 +70,17 @@ impl HistoryArgs {
             self.print_books(&chain, books, &ids, output)?;
             return Ok(Exit::Ok);
         }
+        if !self.old_chain && chain.ensure_recent(&survey.view).is_err() {
+            // A node that has just started is current a moment later. Otherwise the statement fails below.
+            let _ = await_block(&chain, 0, true).await;
+        }
         let is_table = !self.csv && !output.json;
         let is_all = self.limit.is_none() && !is_table;
         let count = self.limit.map_or(TABLE_ROWS, usize::from);
         let newest = Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL };
         let statement = Box::pin(chain.best_history(&owners, if is_all { Extent::ALL } else { newest })).await?;
         let recent = if self.old_chain { Ok(()) } else { chain.ensure_recent(&statement.listing.view) };
-        let whole = statement.ensure_whole().and(recent);
+        let whole = statement.ensure_whole(born_ms).and(recent);
         let mut entries = statement.entries;
         entries.retain(|entry| self.rewards || self.csv || !entry.coinbase);
         // A person reads the error below the known rows. A file with them would pass for the whole history.
@@ -109,7 +122,7 @@ impl HistoryArgs {
 
     fn print_books(&self, chain: &Chain, books: Books, ids: &Ids, output: Output) -> Result<(), Error> {
         let Books { since, until, is_partial, is_early, source, balances, entries } = books;
-        source.ensure_whole()?;
+        source.ensure_whole(None)?;
         let (opening, closing) = balances.ok_or_else(|| Error::internal("a whole period has no balances"))?;
         if source.listing.tip.is_none() {
             output.warn(NO_TIP);

@@ -28,7 +28,7 @@ use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::keys::SecretKey;
 
 /// Default number of keys in a watch-only wallet beyond those in use.
-const SPARE_KEYS: usize = 1_000;
+pub(super) const SPARE_KEYS: usize = 1_000;
 
 /// Wallet subcommands.
 #[derive(Debug, Subcommand)]
@@ -132,8 +132,7 @@ async fn create(args: &NewArgs, source: &WalletSource, output: Output) -> Result
     let home = wallet.home();
     let state = source.state(home, wallet.network).ok().flatten();
     look_ahead(&wallet, 1, state.as_ref());
-    // A new phrase has no used addresses to search for.
-    let _ = counter(state.as_ref(), home).raise(&System::without_nodes(), |_| 1).await;
+    let _ = counter(state.as_ref(), home).note_birth(&System::without_nodes()).await;
     let words = wallet.phrase.words();
     let value =
         json!({"keystore": file, "network": wallet.network, "mnemonic": *words, "addresses": wallet.addresses()});
@@ -256,7 +255,7 @@ async fn export(args: &ExportArgs, source: &WalletSource, output: Output) -> Res
     earlier()?;
     let (wallet, _) = source.unlock(&own.keystore()?)?;
     let state = source.state(wallet.home(), wallet.network).ok().flatten();
-    let noted = counter(state.as_ref(), wallet.home()).read(&System::without_nodes()).await?;
+    let noted = counter(state.as_ref(), wallet.home()).notes(&System::without_nodes()).await?.count();
     // The lock keeps an address that is made meanwhile.
     let _lock = lock_directory(directory_of(&link_target(&args.file))).ok();
     let earlier = earlier()?;

@@ -138,7 +138,7 @@ pub(super) const NO_TIP: &str = "this node is of version 0.4.0 or older, and nam
     spreads the calls over several nodes, the balances may be wrong; upgrade them, or ask one directly";
 
 /// Waits for a block that is dated `time_ms` or later, and for a current node if the block `must_be_recent`. Returns its height and its time.
-async fn await_block(chain: &Chain, time_ms: u64, must_be_recent: bool) -> Result<(u64, u64), Error> {
+pub(super) async fn await_block(chain: &Chain, time_ms: u64, must_be_recent: bool) -> Result<(u64, u64), Error> {
     let watch = Stopwatch::start(chain.host());
     let time_limit = Duration::from_millis(chain.block_delay_ms()).saturating_add(LAG_WAIT);
     let mut is_told = false;

@@ -25,6 +25,8 @@ pub struct Found {
     pub chain: Chain,
     pub owners: Vec<Owner>,
     pub survey: Survey,
+    /// The date at which the wallet's phrase was made, if that is known.
+    pub born_ms: Option<u64>,
 }
 
 impl WalletSource {
@@ -40,7 +42,7 @@ impl WalletSource {
         if let Some(address) = address.map(read_address).transpose()? {
             let chain = self.chain(node, output).await?;
             let owners = vec![chain.owner(address)?];
-            return Ok(Found { survey: chain.survey(&owners).await?, chain, owners });
+            return Ok(Found { survey: chain.survey(&owners).await?, chain, owners, born_ms: None });
         }
         self.search(self.connect(node, output).await?, None, is_thorough, output).await
     }
@@ -58,7 +60,7 @@ impl WalletSource {
             Keys::File(file) => file,
             Keys::Given(keys) => {
                 let owners = owners_of(&keys);
-                return Ok(Found { survey: chain.survey(&owners).await?, chain, owners });
+                return Ok(Found { survey: chain.survey(&owners).await?, chain, owners, born_ms: None });
             }
         };
         let counter = counter(state.as_ref(), home);
@@ -83,20 +85,20 @@ impl WalletSource {
         // The keystore may have handed out any address of a watch-only wallet.
         let extent = match is_thorough || matches!(file, WalletFile::WatchOnly(_)) {
             true => ADDRESSES_MAX,
-            false => counter.extent(chain.host(), file.count(), ADDRESSES_MAX).await?,
+            false => counter.notes(chain.host()).await?.extent(file.count(), ADDRESSES_MAX),
         };
         let recheck = if is_thorough { Recheck::All } else { Recheck::Funded };
         let (owners, survey) = chain.search(&counter, file.count(), extent, recheck, derive).await?;
         if survey.height.is_none()
             && survey.spendable.len() == ADDRESSES_MAX
-            && counter.searched(chain.host()).await? < ADDRESSES_MAX
+            && counter.notes(chain.host()).await?.searched() < ADDRESSES_MAX
         {
             output.note(
                 "this wallet may be a restored one, so it covers all 10,000 addresses. That is slow at a node of \
                  version 0.5.0 or older; use a newer one",
             );
         }
-        Ok(Found { chain, owners, survey })
+        Ok(Found { born_ms: counter.notes(chain.host()).await?.born_ms(), chain, owners, survey })
     }
 }
 
@@ -160,8 +162,8 @@ impl LiveAddresses {
             self.cache.lock().unwrap_or_else(PoisonError::into_inner).known.iter().position(|own| *own == owner);
         let host = self.client.host();
         let count = position.map_or(0, |at| at + 1);
-        if self.counter.read(host).await.is_ok_and(|noted| noted < Some(count)) {
-            let _ = self.counter.raise(host, |noted| noted.max(count)).await;
+        if self.counter.notes(host).await.is_ok_and(|notes| notes.count() < Some(count)) {
+            let _ = self.counter.raise(host, count, 0).await;
         }
     }
 }
@@ -172,7 +174,7 @@ impl Addresses for LiveAddresses {
             let shared = self.clone();
             let read = tokio::task::spawn_blocking(move || shared.read()).await;
             let (mut known, listed) = read.map_err(|error| Error::input(error.to_string()))??;
-            known.truncate(self.counter.extent(self.client.host(), listed, ADDRESSES_MAX).await?);
+            known.truncate(self.counter.notes(self.client.host()).await?.extent(listed, ADDRESSES_MAX));
             Ok(known)
         })
     }

@@ -143,7 +143,7 @@ impl SendManyArgs {
         // A retry needs no money of its own, so a lack of it is reported only when paying.
         let fee = wallet.estimate_fee(&order).await.ok();
         self.show(given, fee, 1, wallet.chain(), output);
-        self.confirm()?;
+        self.confirm(wallet, &order, output).await?;
         let result = self.fee.pay(wallet, order.clone(), &mut Printer::new(output)).await;
         let Some(file) = file else { return result.map(drop) };
         let txid = match (&result, &order.id) {
@@ -183,13 +183,14 @@ impl SendManyArgs {
         }
         let file = self.txids_file()?;
         let parts = payroll.parts_of(&given.rows);
+        let first = payroll.order(0, &Order::many([]));
         let mut payer = PartPayer::new(Progress::of(wallet, payroll).await?, &self.fee, output)?;
         let result = async {
             let fee = payer.check().await?;
             if let Some(fee) = fee {
                 self.show(given, Some(fee), count, wallet.chain(), output);
                 payer.tell_of_earlier_payments();
-                self.confirm()?;
+                self.confirm(wallet, &first, output).await?;
             }
             payer.pay().await
         }
@@ -209,7 +210,12 @@ impl SendManyArgs {
         self.txids.as_deref().map(|path| TxidsFile::new(path, self.fee.id.as_deref())).transpose()
     }
 
-    fn confirm(&self) -> Result<(), Error> {
+    /// Asks whether to pay. `first` is the order of the list's first transaction.
+    async fn confirm(&self, wallet: &Wallet, first: &Order, output: Output) -> Result<(), Error> {
+        // A new id is how next month's equal wages are paid, but it may also be a mistyped retry.
+        if let Some(txid) = wallet.equal_list(first).await? {
+            output.warn(&format!("{txid} has paid the same rows before, but not under this id"));
+        }
         if self.yes || confirm("Pay?") { Ok(()) } else { Err(unconfirmed()) }
     }
 

@@ -183,7 +183,7 @@ impl WalletSource {
         if let Some(state) = &state
             && file.is_some()
             && chain.before.is_none()
-            && counter(Some(state), home).read(client.host()).await?.is_none()
+            && counter(Some(state), home).notes(client.host()).await?.count().is_none()
         {
             output.warn(&format!(
                 "{} is a new state directory, so ids that were paid through another one may pay again. If the \

@@ -149,7 +149,7 @@ pub fn look_ahead(wallet: &UnlockedWallet, count: usize, state: Option<&State>) 
     owners
 }
 
-/// Notes that a wallet needs no search if `wallet create` has made its state directory.
+/// Notes that a wallet needs no search if `wallet create` of an earlier release has made its state directory.
 ///
 /// That command counts one address, and it and `address new` derive fewer ahead than an import or a search does. This
 /// tells the new wallets of all versions from restored ones, whose search may have been incomplete.
@@ -157,8 +157,7 @@ pub(super) async fn recognize_created(host: &dyn Host, file: &WalletFile, state:
     let counter = counter(state, file.home()?);
     let ahead = file.count() + 1..=(2 * (file.count() + GAP)).min(ADDRESSES_MAX - 1);
     if matches!(file, WalletFile::Keystore(_))
-        && counter.searched(host).await? == 0
-        && counter.first(host).await? == Some(1)
+        && counter.notes(host).await?.has_only_counted()
         && ahead.contains(&file.known_owners(state)?.len())
     {
         // The note only saves time.

@@ -10,7 +10,7 @@ use crate::Error;
 use crate::balance::ADDRESSES_MAX;
 use crate::exit::Exit;
 use crate::text::clean_text;
-use crate::wallet::{PrivateFileError, create_private, read_address, state_beside};
+use crate::wallet::{PrivateFileError, create_private, directory_of, read_address};
 use crate::watch::signature::new_secret;
 use crate::watch::{Incoming, Receiver, Watcher};
 use clap::Args;
@@ -28,14 +28,14 @@ pub struct WatchArgs {
     /// FILE.state/refused.
     #[arg(long, value_name = "FILE")]
     progress: PathBuf,
-    /// First block height to report, if the progress file is new [default: the oldest that a node has].
+    /// First block height to report, if the progress file is new or its blocks are missing [default: the oldest that a node has].
     #[arg(long, value_name = "HEIGHT")]
     from: Option<u64>,
     /// Send each payment to a URL as a webhook (standardwebhooks.com); any status of 200 to 299
     /// accepts it.
     #[arg(long, value_name = "URL", required_unless_present = "exec")]
     webhook: Option<String>,
-    /// File with the secret that signs webhooks [default: a new one, in PROGRESS.state/webhook.secret].
+    /// File with the secret that signs webhooks [default: webhook.secret beside the progress file, made if need be].
     #[arg(long, value_name = "FILE", requires = "webhook")]
     secret_file: Option<PathBuf>,
     /// Run a program for each payment, passing one line of JSON on standard input; exit code 0
@@ -102,8 +102,8 @@ impl WatchArgs {
         let state = source.state(home, kind)?;
         let counter = counter(state.as_ref(), home);
         recognize_created(client.host(), &file, state.as_ref()).await?;
-        let extent = counter.extent(client.host(), file.count(), ADDRESSES_MAX).await?.min(ADDRESSES_MAX);
-        let is_first = !self.progress.exists() && counter.read(client.host()).await?.is_none();
+        let extent = counter.notes(client.host()).await?.extent(file.count(), ADDRESSES_MAX).min(ADDRESSES_MAX);
+        let is_first = !self.progress.exists() && counter.notes(client.host()).await?.count().is_none();
         if let WalletFile::Keystore(keystore) = &file
             && file.known_owners(state.as_ref())?.len() < extent
         {
@@ -128,7 +128,8 @@ impl WatchArgs {
         if let Some(given) = &self.secret_file {
             return Ok(given.clone());
         }
-        let file = state_beside(&self.progress).join("webhook.secret");
+        // It outlasts the progress file, which a relaunch replaces.
+        let file = directory_of(&self.progress).join("webhook.secret");
         match create_private(&file, new_secret().as_bytes()) {
             Ok(()) | Err(PrivateFileError::Exists(_)) => {}
             Err(error) => return Err(error.into()),

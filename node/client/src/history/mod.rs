@@ -112,7 +112,7 @@ impl Chain {
     /// or calls a transaction final without proof.
     pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
         let statement = Box::pin(self.best_history(owners, extent)).await?;
-        statement.ensure_whole()?;
+        statement.ensure_whole(None)?;
         self.ensure_recent(&statement.listing.view).map(|()| statement.entries)
     }
 

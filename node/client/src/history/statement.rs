@@ -14,7 +14,6 @@ use timecoin_protocol::hash::Txid;
 const QUIET_TRIES: usize = 3;
 
 /// Checked entries with their balances.
-#[cfg_attr(target_family = "wasm", expect(dead_code, reason = "only `time-cli` exports periods"))]
 pub(crate) struct Statement {
     /// The entries, newest first. Those without a date came after the statement's block.
     pub(crate) entries: Vec<Entry>,
@@ -33,10 +32,15 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    /// Fails if a payment or a figure up to the node's last block is missing.
-    pub(crate) fn ensure_whole(&self) -> Result<(), Error> {
+    /// Fails if a payment or a figure up to the node's last block is missing. `born_ms` is the date of a new phrase.
+    pub(crate) fn ensure_whole(&self, born_ms: Option<u64>) -> Result<(), Error> {
+        // A wallet has no payments before its birth. Money at the start would show that a fast clock has dated that.
+        let is_younger = self.listing.known_from_ms.is_some_and(|known_ms| Some(known_ms) < born_ms)
+            && self.opening.is_none_or(|units| units == 0);
         let mut since_ms = None;
-        let why = if let Some(first) = self.missing_below {
+        let why = if let Some(first) = self.missing_below
+            && !is_younger
+        {
             since_ms = self.listing.known_from_ms.map(|time_ms| (time_ms / 1_000 + 1).saturating_mul(1_000));
             let reach = since_ms.map(|since_ms| format!(", and so payments before {}", date(since_ms)));
             format!("the node lacks the blocks below {first}{}", reach.unwrap_or_default())

@@ -14,6 +14,7 @@ use crate::order::{key_of, keys_paid_by};
 use crate::rpc::Presence;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::search::shown_from;
+use crate::wallet::OneOrder;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -137,7 +138,7 @@ impl Wallet {
     pub(super) async fn check_draft(
         &self,
         body: &TransactionBody,
-        has_deadline: bool,
+        request: Option<OneOrder>,
         record: &Record,
         open: &Open<'_>,
         observer: &mut impl Observer,
@@ -152,11 +153,8 @@ impl Wallet {
         let search =
             Search { wallet: self, addresses: self.known_owners().await?.len(), key, open, resumed: Some(record) };
         let mut result = search.run().await?.check(facts.again, |text| observer.warning(&text));
-        if result.is_ok() && has_deadline && !facts.again {
-            result = self.refuse_paid_meanwhile(body, record).await;
-        }
-        if result.is_ok() && facts.is_refund {
-            match self.excess_of_refund(body).await {
+        if result.is_ok() && (facts.is_refund || request.is_some()) {
+            match self.excess_of(body, request).await {
                 Ok(None) => {}
                 Ok(Some(excess)) if facts.again => observer.warning(&excess),
                 Ok(Some(excess)) => result = Err(Error::input(format!("{excess}; --again sends it anyway"))),

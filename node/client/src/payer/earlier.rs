@@ -11,7 +11,7 @@ use crate::history::{Cutoff, Entry, Extent, Query, Sighting, income};
 use crate::journal::{Open, Record};
 use crate::order::{Kind, refunded_by};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::wallet::{Payment, format_time};
+use crate::wallet::{OneOrder, Payment, format_time};
 use crate::{Error, Order};
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_protocol::amount::Amount;
@@ -126,14 +126,25 @@ impl Wallet {
         }
     }
 
-    /// Returns a message if a drafted refund and the other refunds on the chain exceed their payment.
-    pub(super) async fn excess_of_refund(&self, draft: &TransactionBody) -> Result<Option<String>, Error> {
-        let Some(refunded) = refunded_by(&draft.memo) else { return Ok(None) };
-        let order = self.refund(refunded, Some(Amount::ZERO)).await?;
+    /// Returns a message if a draft and the payments on the chain exceed the refunded payment, or the `request`.
+    pub(super) async fn excess_of(
+        &self,
+        draft: &TransactionBody,
+        request: Option<OneOrder>,
+    ) -> Result<Option<String>, Error> {
+        let (order, verb, verbs) = match (refunded_by(&draft.memo), request, draft.outputs.first()) {
+            (_, Some(OneOrder { due, since_ms }), Some(output)) => {
+                let once = Order::once(Payment { to: *output.lock.owner(), amount: due, memo: draft.memo.clone() });
+                (Order { due: Some(due), since_ms, ..once }, "paid", "pays")
+            }
+            (Some(refunded), ..) => (self.refund(refunded, Some(Amount::ZERO)).await?, "refunded", "refunds"),
+            _ => return Ok(None),
+        };
         let (payee, _) = order.payee();
         let due = order.due.unwrap_or_default();
         let (mut others, _) = self.look_up(&self.start(&order).await?).await?;
-        others.retain(|seen| self.is_own(&seen.body) && seen.body != *draft);
+        let counts = |seen: &Sighting| self.is_own(&seen.body) || request.is_some() && seen.proven.is_some();
+        others.retain(|seen| counts(seen) && seen.body != *draft);
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
         let excess = sum([paid, income(draft, payee)].into_iter()).checked_sub(due).unwrap_or_default();
         if excess == Amount::ZERO {
@@ -142,20 +153,10 @@ impl Wallet {
         Ok(others.last().map(|last| {
             let [paid, due, excess] = [paid, due, excess].map(format_time);
             format!(
-                "{paid} of {due} TIME were refunded, as by {}, so this file refunds {excess} TIME too much",
+                "{paid} of {due} TIME were {verb}, as by {}, so this file {verbs} {excess} TIME too much",
                 last.txid
             )
         }))
-    }
-
-    /// Fails if anybody has paid the request of a draft since that was made.
-    pub(super) async fn refuse_paid_meanwhile(&self, draft: &TransactionBody, record: &Record) -> Result<(), Error> {
-        let Some(Output { amount, lock }) = draft.outputs.first().copied() else { return Ok(()) };
-        let once = Order::once(Payment { to: *lock.owner(), amount, memo: draft.memo.clone() });
-        let order = Order { due: Some(amount), since_ms: record.facts.tried_ms, ..once };
-        let (sightings, _) = self.look_up(&self.start(&order).await?).await?;
-        let other = sightings.iter().find(|seen| seen.proven.is_some() && !record.has(seen.txid));
-        other.map_or(Ok(()), |seen| Err(Error::AlreadyPaid(seen.txid)))
     }
 
     /// Returns the outputs that an order has to pay now, or the step that comes first.
@@ -195,9 +196,8 @@ impl Wallet {
         let (Some(due), Some(last)) = (order.due, others.last()) else { return Ok(Continue(amount)) };
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
         let mut earlier = Earlier { txid: last.txid, paid, due, paying: Some(amount) };
-        // Without a deadline, a request may be a printed code for many payers, so that only the own payments count.
         let counted = match self.own_part(order, open, others).await? {
-            None if order.deadline_ms < u64::MAX && !order.rest => {
+            None if order.one_order().is_some() && !order.rest => {
                 if let Some(record) = resumed.filter(|record| !record.live().is_empty()) {
                     return Err(unfinished(record, format!("{} has paid the same request", last.txid)));
                 }

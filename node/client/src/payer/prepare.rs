@@ -82,6 +82,7 @@ impl Wallet {
             return Ok(step);
         }
         self.chain.refuse_slashed(&outputs).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
+        #[cfg(not(target_family = "wasm"))]
         Box::pin(self.chain.refuse_halt_by(&outputs)).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
         let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs, offer)).await? {
             Break(step) => return Ok(step),

@@ -107,6 +107,7 @@ impl Wallet {
             End::Draft(transaction) => {
                 let mut draft = self.draft_of(vec![transaction]);
                 draft.remarks.deadline_ms = Some(order.deadline_ms).filter(|deadline_ms| *deadline_ms < u64::MAX);
+                draft.remarks.request = order.one_order();
                 draft.sign(order.validator.as_slice());
                 Ok(draft)
             }
@@ -122,7 +123,7 @@ impl Wallet {
     }
 
     pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {
-        let remarks = Remarks { keystore: self.keystore.clone(), deadline_ms: None };
+        let remarks = Remarks { keystore: self.keystore.clone(), deadline_ms: None, request: None };
         #[cfg_attr(target_family = "wasm", expect(unused_mut, reason = "the JavaScript package has no groups"))]
         let mut draft = Draft::new(self.chain.genesis(), self.chain.network().genesis_hash, transactions, remarks);
         #[cfg(not(target_family = "wasm"))]

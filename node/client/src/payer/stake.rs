@@ -8,6 +8,7 @@ use crate::journal::Record;
 use crate::{Chain, Error};
 use timecoin_protocol::transaction::{Lock, Output};
 
+#[cfg(not(target_family = "wasm"))]
 impl Chain {
     /// Fails if an output is a bond for a key that is slashed, or against which the node has evidence.
     /// Other payments cost no call.
@@ -37,23 +38,18 @@ pub(super) fn naming_attempt(refusal: Error, resumed: Option<&Record>) -> Error 
     }
 }
 
-/// Phones have no room for the forecast of the weights, so this build sends nothing that needs one.
+/// Phones have no room for the checks of stake, so this build sends none.
 #[cfg(target_family = "wasm")]
 impl Chain {
-    pub(crate) async fn refuse_halt(
-        &self,
-        transactions: &[timecoin_protocol::transaction::Transaction],
-    ) -> Result<(), Error> {
-        transactions.iter().try_for_each(|transaction| refuse_stake(&transaction.body.outputs))
+    pub(crate) async fn refuse_slashed(&self, outputs: &[Output]) -> Result<(), Error> {
+        let is_plain = outputs.iter().all(|output| matches!(output.lock, Lock::Address(_)));
+        if is_plain { Ok(()) } else { Err(Error::input("send stake with time-cli")) }
     }
 
-    pub(crate) async fn refuse_halt_by(&self, outputs: &[Output]) -> Result<(), Error> {
-        refuse_stake(outputs)
+    pub(crate) async fn refuse_halt(&self, all: &[timecoin_protocol::transaction::Transaction]) -> Result<(), Error> {
+        for transaction in all {
+            self.refuse_slashed(&transaction.body.outputs).await?;
+        }
+        Ok(())
     }
-}
-
-#[cfg(target_family = "wasm")]
-fn refuse_stake(outputs: &[Output]) -> Result<(), Error> {
-    let is_plain = outputs.iter().all(|output| matches!(output.lock, Lock::Address(_)));
-    if is_plain { Ok(()) } else { Err(Error::input("send bonds and withdrawals with time-cli")) }
 }

@@ -147,7 +147,7 @@ impl Wallet {
         if !order.minds_copies() || !self.keys.can_grow() {
             return Ok(false);
         }
-        if self.counter.read(self.chain.host()).await?.is_none() {
+        if self.counter.notes(self.chain.host()).await?.count().is_none() {
             return Ok(true);
         }
         Ok(!is_removed(Safeguard::SearchAgain) && self.chain.can_show_more(self.searched_from().await?).await?)

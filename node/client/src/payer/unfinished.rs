@@ -313,8 +313,7 @@ impl Wallet {
             let mut open = self.journal.lock().await?;
             if let Some(mut record) = open.take(is_reserved) {
                 record.facts.again |= again;
-                let has_deadline = draft.remarks.deadline_ms.is_some();
-                Box::pin(self.check_draft(&transaction.body, has_deadline, &record, &open, observer)).await?;
+                Box::pin(self.check_draft(&transaction.body, draft.remarks.request, &record, &open, observer)).await?;
                 record.facts.stage = Stage::Signed;
                 record.save(None).await?;
             }

@@ -123,7 +123,7 @@ impl Wallet {
 
     /// Returns the addresses that are known to be in use, without asking a node.
     pub(super) async fn known_owners(&self) -> Result<Vec<Owner>, Error> {
-        let noted = self.counter.read(self.chain.host()).await?;
+        let noted = self.counter.notes(self.chain.host()).await?.count();
         Ok(self.keys.owners(self.keys.listed.max(noted.unwrap_or_default())))
     }
 
@@ -139,16 +139,16 @@ impl Wallet {
         let host = self.chain.host();
         let count = self.keys.position(&owner).map(|at| at + 1);
         if let Some(count) = count
-            && self.counter.read(host).await? < Some(count)
+            && self.counter.notes(host).await?.count() < Some(count)
         {
-            self.counter.raise(host, |noted| noted.max(count)).await?;
+            self.counter.raise(host, count, 0).await?;
         }
         Ok(())
     }
 
     /// Returns the number of addresses at which money may arrive.
     async fn extent(&self) -> Result<usize, Error> {
-        self.counter.extent(self.chain.host(), self.keys.listed, self.keys.capacity()).await
+        Ok(self.counter.notes(self.chain.host()).await?.extent(self.keys.listed, self.keys.capacity()))
     }
 
     /// Returns the addresses that a watcher has to follow.
@@ -162,7 +162,7 @@ impl Wallet {
         if !self.keys.can_grow() {
             return Ok(BIRTH);
         }
-        self.counter.searched_from(self.chain.host(), self.keys.capacity()).await
+        Ok(self.counter.notes(self.chain.host()).await?.searched_from(self.keys.capacity()))
     }
 
     /// Returns the addresses in use, with those of copies of the wallet, and their money.
@@ -215,17 +215,17 @@ impl Wallet {
     /// has no further key.
     pub async fn new_address(&self) -> Result<Address, Error> {
         let host = self.chain.host();
-        if self.counter.read(host).await?.is_none() {
+        if self.counter.notes(host).await?.count().is_none() {
             // Without a count, a search that finds no use leaves no record.
-            self.counter.raise(host, |noted| noted.max(self.keys.listed)).await?;
+            self.counter.raise(host, self.keys.listed, 0).await?;
         }
         let (owners, survey) = self.search().await?;
         self.chain.ensure_recent(&survey.view)?;
         if self.keys.can_grow() {
-            self.counter.ensure_counted(host, self.keys.capacity()).await?;
+            self.counter.notes(host).await?.ensure_counted(self.keys.capacity())?;
         }
         let used = owners.len();
-        let count = self.counter.raise(host, |noted| noted.max(used) + 1).await?;
+        let count = self.counter.raise(host, used, 1).await?;
         let owner = self.keys.owners(count).get(count - 1).copied();
         let owner = owner.ok_or_else(|| Error::input("the wallet has no further address"))?;
         Ok(Address::new(owner, self.chain.network().kind))
@@ -297,6 +297,14 @@ impl Wallet {
             Some(payer) => return Ok(Order::refund(txid, *payer, amount, received, proven.time_ms)),
         };
         Err(Error::input(format!("cannot refund {txid}: {problem}")))
+    }
+
+    /// Returns the transaction that has paid an equal list, if the order's own id has not.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn equal_list(&self, order: &Order) -> Result<Option<Txid>, Error> {
+        let (Some(id), Some(topic)) = (&order.id, order.topic()) else { return Ok(None) };
+        let open = self.journal.peek().await?;
+        if open.payment_of_id(id).await?.is_some() { Ok(None) } else { open.payment_of(&topic).await }
     }
 
     /// Makes the wallet's payments on other networks count on this one, after a relaunch. Their ids

@@ -98,6 +98,15 @@ impl PageRequest<'_> {
 }
 
 impl Client {
+    /// Returns all slashings, or `None` if the node refuses. Nodes up to 0.5.0 do, and so may a gateway that allows only
+    /// their methods.
+    pub(crate) async fn slashed_stake(&self) -> Result<Option<timecoin_api::SlashedStake>, RpcFailure> {
+        match self.ask("getslashedstake", json!([])).await {
+            Err(failure) if failure.may_lack_method() => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
     /// Returns the sorted [`prefix`] of all addresses with a transaction in the pool, or from the block `from` on. Returns `None`
     /// if there are over `limit`, or the node cannot tell, like those up to 0.5.0.
     pub(crate) async fn activity(&self, from: u64, limit: usize) -> Result<Option<(View, Tip, Vec<u64>)>, RpcFailure> {

@@ -25,6 +25,7 @@ mod money;
 mod refusal;
 mod sending;
 mod transactions;
+#[cfg(not(target_family = "wasm"))]
 mod validators;
 
 pub(crate) use answers::{ChainInfo, History, HistoryEntry, ListedOutput};

@@ -2,9 +2,7 @@
 
 use super::{Client, RpcFailure};
 use serde_json::{Value, json};
-use timecoin_api::SlashedStake;
-#[cfg(not(target_family = "wasm"))]
-use timecoin_api::{ConsensusInfo, ListedMasternode, MasternodeStatus, NetworkInfo, Peer};
+use timecoin_api::{ConsensusInfo, ListedMasternode, MasternodeStatus, NetworkInfo, Peer, SlashedStake};
 use timecoin_protocol::keys::PublicKey;
 
 const VALIDATORS: &str = "masternodelist";
@@ -18,15 +16,6 @@ pub(crate) struct Offender {
 }
 
 impl Client {
-    /// Returns all slashings, or `None` if the node refuses. Nodes up to 0.5.0 do, and so may a gateway that allows only
-    /// their methods.
-    pub(crate) async fn slashed_stake(&self) -> Result<Option<SlashedStake>, RpcFailure> {
-        match self.ask("getslashedstake", json!([])).await {
-            Err(failure) if failure.may_lack_method() => Ok(None),
-            answer => answer.map(Some),
-        }
-    }
-
     /// Returns the slashed and the accused keys. Nodes up to 0.5.0 name only those that they still list as validators.
     pub(crate) async fn offenders(&self) -> Result<Vec<Offender>, RpcFailure> {
         if let Some(SlashedStake { slashings, accused, .. }) = self.slashed_stake().await? {
@@ -41,10 +30,7 @@ impl Client {
         };
         Ok(listed.iter().filter_map(offender).collect())
     }
-}
 
-#[cfg(not(target_family = "wasm"))]
-impl Client {
     pub(crate) async fn validators(&self) -> Result<Vec<ListedMasternode>, RpcFailure> {
         self.ask(VALIDATORS, json!([])).await
     }

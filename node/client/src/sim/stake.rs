@@ -137,7 +137,7 @@ async fn export(world: &World, period: Option<[u64; 2]>) {
     let has_archive = state.nodes.iter().any(|node| node.first_block == 1 && !node.is_old);
     match result {
         Ok(statement) => {
-            let whole = statement.ensure_whole();
+            let whole = statement.ensure_whole(None);
             state.check(whole.is_ok() || !has_archive, || format!("an archive was there, but {whole:?}"));
             // An old node lists no slashings. The export then fails, since its balances may be wrong.
             if !statement.lacks_slashings

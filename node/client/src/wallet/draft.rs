@@ -53,6 +53,16 @@ pub(crate) struct Remarks {
     pub(crate) keystore: Option<String>,
     /// The deadline of the request, in milliseconds since 1970 UTC.
     pub(crate) deadline_ms: Option<u64>,
+    /// The request, if it is for one order.
+    pub(crate) request: Option<OneOrder>,
+}
+
+/// The facts about a request that show whether others have paid it while the draft was away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OneOrder {
+    pub(crate) due: Amount,
+    /// The date of the request, in milliseconds since 1970 UTC.
+    pub(crate) since_ms: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,7 +99,9 @@ fn version_for(transactions: &[Transaction]) -> u32 {
 impl Draft {
     /// Returns a draft for the network `genesis`, whose hash is `hash`.
     pub(crate) fn new(genesis: &Genesis, hash: GenesisHash, transactions: Vec<Transaction>, remarks: Remarks) -> Self {
-        let description = (genesis.outputs.len() <= DESCRIBED_OUTPUTS_MAX).then(|| genesis.clone());
+        // The JavaScript package writes no files, and has no room for this.
+        let is_described = cfg!(not(target_family = "wasm")) && genesis.outputs.len() <= DESCRIBED_OUTPUTS_MAX;
+        let description = is_described.then(|| genesis.clone());
         Self { network: genesis.network, genesis: hash, description, transactions, remarks, may_halt: false }
     }
 

@@ -27,7 +27,7 @@ pub use watch_only::WatchOnly;
 
 pub(crate) use build::check_target;
 pub(crate) use coins::{Target, choose_all, choose_with};
-pub(crate) use draft::{Remarks, unsigned};
+pub(crate) use draft::{OneOrder, Remarks, unsigned};
 pub(crate) use phrase::ACCOUNT;
 pub(crate) use request::link_parameters;
 pub(crate) use sign::check_fee;

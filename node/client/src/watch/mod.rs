@@ -111,7 +111,8 @@ pub struct Watcher {
     pub client: Client,
     /// The expected network. By default it is remembered beside the progress file.
     pub trust: Trust,
-    /// Height of the first block to report if the progress file is new. The default is the oldest that a node has.
+    /// Height of the first block to report if the progress file is new, or its blocks are missing. The default is the
+    /// oldest that a node has.
     pub from: Option<u64>,
     /// Height of a checkpoint at which receipts begin.
     pub checkpoint: Option<u64>,
@@ -193,7 +194,8 @@ impl Watcher {
         let mut progress = Box::pin(self.begin(&files, &trust, &address, &mut note)).await?;
         let whole = if self.is_wallet { "the wallet of " } else { "" };
         let is_overridden = self.from.is_some_and(|from| from != progress.from);
-        let resumed = if is_overridden { "; the progress file exists, so --from does not apply" } else { "" };
+        let resumed =
+            if is_overridden { "; the progress file exists, so --from only skips missing blocks" } else { "" };
         note(&format!("reporting payments to {whole}{address} from block {} on{resumed}", progress.from));
         let mut delivery = Delivery::open(host, state.join("refused"), receive, note).await?;
         loop {
@@ -201,7 +203,16 @@ impl Watcher {
             let watch = Stopwatch::start(host);
             let turn = self.client.turn();
             let Err(error) = Box::pin(self.follow(&trust, &address, &mut progress, &mut delivery)).await;
-            if !error.is_of_one_node() || matches!(error, Error::MissingBlocks { .. }) {
+            if let Error::MissingBlocks { below, .. } = error {
+                // A service repeats its first block at each start, so only a person names a later one.
+                let Some(from) = self.from.filter(|from| *from > progress.from) else {
+                    (delivery.note)(&format!("`--from {below}` would skip the payments in the missing blocks"));
+                    return Err(error);
+                };
+                progress.reach(from);
+                continue;
+            }
+            if !error.is_of_one_node() {
                 return Err(error);
             }
             (delivery.note)(&format!("{error}; trying again"));

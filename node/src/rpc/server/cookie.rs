@@ -87,10 +87,12 @@ fn remove_old(path: &Path) -> Result<(), Error> {
 }
 
 /// Returns whether a file of `length` bytes is the cookie of an earlier run. That may have been another user's, and a
-/// power failure may have left it empty or filled with zeros.
+/// power failure may have left it empty or filled with zeros. Under the default name, any damage must not stop a start.
 fn is_left_over(path: &Path, length: u64) -> bool {
     let is_cookie = |bytes: Vec<u8>| bytes.starts_with(COOKIE_USER.as_bytes()) || bytes.iter().all(|byte| *byte == 0);
-    length == 0 || (length == COOKIE_BYTES as u64 && std::fs::read(path).ok().is_none_or(is_cookie))
+    path.ends_with("rpc.cookie")
+        || length == 0
+        || (length == COOKIE_BYTES as u64 && std::fs::read(path).ok().is_none_or(is_cookie))
 }
 
 #[cfg(test)]

@@ -208,4 +208,11 @@ fn a_node_without_old_blocks_exports_only_the_period_that_it_has() {
     let period = format!("--json {}", command_in(&table.err, "--since"));
     until("the payment's block", || history(&period).ok().json()["closing_balance"] == 7 * TIME);
     assert_eq!(history(&period).json()["opening_balance"], 5 * TIME);
+
+    // A wallet that is younger than the node's blocks has all its payments in them.
+    let txid = net.send(ANN, &net.create_wallet(), "1");
+    for form in ["", "--csv"] {
+        until("its history", || net.cli(&format!("{there} history {form}")).out.contains(&txid));
+    }
+    until("no complaint", || net.cli(&format!("{there} history")).code == 0);
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use timecoin_harness::{Process, command, heavy, run, until};
+use timecoin_harness::{Port, Process, command, heavy, run, until};
 
 /// Returns a node that counts the addresses which it is asked about, and the count.
 fn counting(net: &Net) -> (String, Arc<AtomicUsize>) {
@@ -104,6 +104,9 @@ fn a_restored_keystore_that_knows_few_addresses_needs_its_passphrase_once() {
     for line in ["balance", "history --csv", watch] {
         run(&mut locked(line)).fails_with("--passphrase-file");
     }
+    // Regression test: a count that the user had stated passed for that of a new wallet, which needs no search.
+    let closed = Port::reserve();
+    net.cli(&format!("--keystore backup --rpc http://{} address new --after 1", closed.address())).ok();
     run(&mut locked("balance --passphrase-file passphrase")).ok();
     assert_eq!(run(&mut locked("--json balance")).json()["spendable"], TIME);
     assert_eq!(Process::start(&mut locked(watch)).line(), Some(format!("{txid} reported")));

@@ -191,10 +191,16 @@ fn a_file_for_one_order_is_not_submitted_after_somebody_else_has_paid_that() {
     let link = net.cli(&format!("request {shop} --amount 2 --reference a --expires 1h")).first_line();
     hot(&net, &format!("pay {link} --unsigned file")).ok();
     cold("sign file --yes").ok();
-    let txid = net.cli(&format!("{} pay {link}", by(ANN))).first_line();
-    hot(&net, "submit file").fails_with(&format!("already paid by {txid}"));
-    assert_eq!(net.money(&shop), 2 * TIME);
+    let txid = net.send(ANN, &shop, "0.5 --memo a");
+    hot(&net, "submit file").fails_with(&format!("as by {txid}, so this file pays 0.5 TIME too much; --again"));
+    assert_eq!(net.money(&shop), TIME / 2);
     hot(&net, "submit file --again").ok();
+
+    let link = net.cli(&format!("request {shop} --amount 2 --reference b --expires 1h")).first_line();
+    net.send(ANN, &shop, "0.5 --memo b");
+    hot(&net, &format!("pay {link} --rest --unsigned rest")).ok();
+    cold("sign rest --yes").ok();
+    hot(&net, "submit rest").ok();
 }
 
 #[test]

@@ -101,13 +101,14 @@ fn a_request_that_was_only_sent_and_then_forgotten_is_sent_again() {
 
 /// Regression test: it paid twice without a word.
 #[test]
-fn sending_the_contents_of_a_paid_request_brings_a_warning() {
+fn sending_the_contents_of_a_paid_request_needs_again() {
     let net = Net::new();
     let shop = net.address(SHOP);
     let txid = net.cli(&format!("{} pay timecoin:{shop}?amount=2&reference=a", by(ANN))).first_line();
-    for (rest, warns) in [("2 --memo a", true), ("2 --memo a --again", false), ("3 --memo a", false)] {
-        let said = net.cli(&format!("{} send {shop} {rest}", by(ANN))).ok().err;
-        assert_eq!(said.contains(&txid), warns, "{rest}: {said}");
+    let send = |rest: &str| net.cli(&format!("{} send {shop} {rest}", by(ANN)));
+    send("2 --memo a").fails_with(&format!("already paid by {txid}"));
+    for rest in ["2 --memo a --again", "3 --memo a"] {
+        assert!(!send(rest).ok().err.contains(&txid), "{rest}");
     }
     assert_eq!(net.money(&shop), 9 * TIME);
 }
@@ -169,7 +170,7 @@ fn the_rest_of_a_request_is_offered_and_other_payers_are_named() {
     assert!(net.cli(&format!("{} {line}", by(BOB))).ok().err.contains("2 of 2 TIME were paid before"));
 }
 
-/// Regression test: a script paid an order that somebody else had paid, and `send` one that the wallet had paid.
+/// Regression test: a script paid an order that somebody else had paid.
 #[test]
 fn a_request_for_one_order_is_paid_once_by_all_payers_together() {
     let net = Net::new();
@@ -182,10 +183,7 @@ fn a_request_for_one_order_is_paid_once_by_all_payers_together() {
     pay(BOB, "--id b").fails_with("add --again");
     assert_eq!(net.money(&shop), 2 * TIME);
     pay(BOB, "--id b --again").ok();
-    let send = format!("{} send {shop} 2 --memo a", by(BOB));
-    net.cli(&send).fails_with("add --again");
     assert_eq!(net.money(&shop), 4 * TIME);
-    net.cli(&format!("{send} --again")).ok();
 }
 
 #[test]
@@ -204,8 +202,9 @@ fn a_payroll_is_recognized_in_any_order_of_rows() {
     // Regression test: it said that the list was paid before, and paid it again.
     net.cli(&line("a.csv")).fails_with("add --again");
     assert_eq!(net.money(&one), TIME);
-    for meant in ["--again", "--id february"] {
-        net.cli(&line(&format!("a.csv {meant}"))).ok();
+    net.cli(&line("a.csv --again")).ok();
+    for is_new in [true, false] {
+        assert_eq!(net.cli(&line("a.csv --id february")).ok().err.contains("but not under this id"), is_new);
     }
     assert_eq!(net.money(&one), 3 * TIME);
 
@@ -284,7 +283,7 @@ fn a_shop_with_22000_small_coins_can_send_1000() {
     let net = Net::new();
     let shop = net.address(SHOP);
     std::fs::write(net.path("sales"), format!("{shop},1\n").repeat(250)).unwrap();
-    (0..88).for_each(|_| drop(net.cli(&format!("{} send-many sales --yes", by(RICH))).ok()));
+    (0..88).for_each(|_| drop(net.cli(&format!("{} send-many sales --yes --again", by(RICH))).ok()));
     let line = format!("{} --json send {} 1000", by(SHOP), net.address(10));
     net.cli(&format!("{line} --max-fee 0.0002")).fails_with("--max-fee");
     assert_eq!(net.money(&shop), 22_000 * TIME);

@@ -54,7 +54,7 @@ fn a_restored_wallet_at_a_young_node_covers_emptied_addresses_and_hands_none_out
     let offline = net.cli(&format!("--rpc http://{} --keystore restored address new", closed.address()));
     assert_eq!((offline.code, offline.out.as_str()), (5, ""));
     for wallet in ["backup", "restored"] {
-        cli(wallet, "address new").fails_with("add an archive node to --rpc, or say once");
+        cli(wallet, "address new").fails_with("`--after N`. An archive node");
     }
     // Both remedies last, and the wallet that was never restored needs none.
     let next = net.cli("--keystore backup address new").first_line();

@@ -71,7 +71,7 @@ pub fn start_agent_and_token(net: &Net, names: &str) -> Process {
 /// Runs a script at a terminal, which must succeed. Types `pin` whenever it is asked for, and returns how often.
 fn at_terminal(net: &Net, script: &str, pin: &str) -> usize {
     let typist = r#"
-import os, pty, re, sys
+import os, pty, re, sys, termios, time
 child, terminal = pty.fork()
 if not child:
     os.execvp("bash", ["bash", "-euc", os.environ["SCRIPT"]])
@@ -81,6 +81,9 @@ try:
         text += read
         if re.search(rb"PIN[^\n]*: $", text):
             asked, text = asked + 1, b""
+            # OpenSC discards what was typed between its prompt and switching the echo off.
+            while termios.tcgetattr(terminal)[3] & termios.ECHO:
+                time.sleep(0.01)
             os.write(terminal, os.environ["TYPED"].encode() + b"\n")
 except OSError:
     pass

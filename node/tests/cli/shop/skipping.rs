@@ -47,6 +47,10 @@ fn a_watcher_without_its_progress_delivers_the_earlier_payments_or_refuses_to_st
     let skip = command_in(&net.cli(&line(&shop, &young)).err, "--from");
     let [to_shop, to_fresh] = [SHOP, 10].map(|payee| net.send(ANN, &net.address(payee), "1"));
     assert_reports_first(&net, &line(&shop, &format!("{young} {skip}")), &to_shop);
+    // Regression test: once the file had a block that the node lacks, no `--from` helped.
+    lose("p");
+    let skip = command_in(&net.cli(&line(&shop, &format!("{young} --from 1"))).err, "--from");
+    assert_reports_first(&net, &line(&shop, &format!("{young} {skip}")), &to_shop);
     // An address without older money needs no archive.
     lose("p p.state");
     assert_reports_first(&net, &line(&net.address(10), &young), &to_fresh);

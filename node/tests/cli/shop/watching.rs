@@ -123,9 +123,10 @@ fn a_webhook_is_signed_by_default_with_a_lasting_secret() {
     let txid = net.send(ANN, &shop, "1");
     let secrets = [(); 2].map(|()| {
         let _ = std::fs::remove_file(net.path("p"));
+        let _ = std::fs::remove_dir_all(net.path("p.state"));
         expect(&mut watch(&net, &shop, &format!("--webhook {url}")), &txid);
-        assert!(read_to_string(net.path("log")).unwrap().contains("p.state/webhook.secret"));
-        read_to_string(net.path("p.state/webhook.secret")).unwrap()
+        assert!(read_to_string(net.path("log")).unwrap().contains("webhook.secret"));
+        read_to_string(net.path("webhook.secret")).unwrap()
     });
     assert_eq!((signed.load(SeqCst), &secrets[0]), (2, &secrets[1]));
 }
