@@ -307,10 +307,7 @@ export interface Client {
   readonly network: NetworkKind;
   /** The network's name. */
   readonly name: string;
-  /**
-   * Returns the present by the node's clock, as compared with this machine's when connecting. Use it for countdowns.
-   * With a node of 0.3.0 or older, it is this machine's time.
-   */
+  /** Returns the present by the node's clock, as compared with this machine's when connecting. Use it for countdowns. */
   now(): Date;
   /** Creates a wallet. Its phrase is not stored: keep it safe before you hand out an address. */
   createWallet(): Promise<Wallet>;

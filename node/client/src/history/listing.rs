@@ -9,7 +9,7 @@
 
 use super::{Entry, Extent};
 use crate::funded::flagged;
-use crate::rpc::{Backoff, Dialect, History, HistoryEntry, PageRequest, Tip, View};
+use crate::rpc::{Backoff, Dialect, History, HistoryEntry, PageRequest, SERVES_OLD_NODES, Tip, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error};
 use std::cmp::Reverse;
@@ -270,7 +270,8 @@ impl Chain {
     pub(crate) async fn ensure_complete(&self, listing: &Listing, from: u64, since_ms: u64) -> Result<(), Error> {
         let below = match listing.known_from {
             Some(height) => height,
-            None => self.client().known_from(&listing.view).await?,
+            None if SERVES_OLD_NODES => self.client().known_from(&listing.view).await?,
+            None => u64::MAX,
         };
         if below <= from.max(1) || is_removed(Safeguard::MissingBlocks) {
             return Ok(());

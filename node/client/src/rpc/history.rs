@@ -56,7 +56,7 @@ impl Dialect {
     /// Returns the dialect in which to list again after a failure, if an older node would fail so.
     pub(crate) fn after(self, failure: &RpcFailure, memo: &[u8]) -> Option<Self> {
         match self {
-            _ if !matches!(failure, RpcFailure::Refused(_)) => None,
+            _ if !super::SERVES_OLD_NODES || !matches!(failure, RpcFailure::Refused(_)) => None,
             Self::Tip if !failure.is(Refusal::BadParameter) => None,
             Self::Tip if !memo.is_empty() => Some(Self::Memo),
             Self::Tip | Self::Memo => Some(Self::AddressList),

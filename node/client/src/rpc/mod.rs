@@ -62,3 +62,6 @@ pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
 fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T, RpcFailure> {
     from_hex(hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
 }
+
+/// Whether calls are repeated in the forms that nodes up to 0.4.0 understand. Browsers have no room for that.
+pub(crate) const SERVES_OLD_NODES: bool = cfg!(not(target_family = "wasm"));

@@ -66,8 +66,7 @@ impl Client {
         let parts = || addresses.chunks(ADDRESSES_PER_SUM);
         let (view, answers) = self.batch(parts().map(|part| (method, json!([part]))).collect()).await?;
         check(&view)?;
-        // The JavaScript package has no room for nodes up to 0.2.0.
-        if cfg!(not(target_family = "wasm")) && answers.iter().any(|answer| answer.refusal().is_some()) {
+        if super::SERVES_OLD_NODES && answers.iter().any(|answer| answer.refusal().is_some()) {
             return self.survey_singly(addresses).await;
         }
         // The survey is only as good as its worst answer: it gets the lowest tip, and the highest `known_from`.

@@ -99,11 +99,11 @@ impl Client {
         let is_refused = |answer: &Result<_, RpcFailure>, refusal| answer.as_ref().is_err_and(|why| why.is(refusal));
         let mut answer = self.call(method, json!([hex, wait.as_millis(), ceiling, null, true])).await;
         // Nodes up to 0.4.0 have no short receipts.
-        if is_refused(&answer, Refusal::BadParameter) {
+        if super::SERVES_OLD_NODES && is_refused(&answer, Refusal::BadParameter) {
             answer = self.call(method, json!([hex, wait.as_millis(), ceiling])).await;
         }
         // Nodes up to 0.2.0 need two calls.
-        if is_refused(&answer, Refusal::UnknownMethod) {
+        if super::SERVES_OLD_NODES && is_refused(&answer, Refusal::UnknownMethod) {
             self.submit(transaction, max_fee).await?;
             *was_accepted = true;
             answer = self.call(AWAITED_FINALITY, json!([transaction.txid(), wait.as_millis(), true])).await;
