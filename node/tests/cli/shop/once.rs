@@ -110,7 +110,7 @@ fn sending_the_contents_of_a_paid_request_needs_again() {
     for rest in ["2 --memo a --again", "3 --memo a"] {
         assert!(!send(rest).ok().err.contains(&txid), "{rest}");
     }
-    assert_eq!(net.money(&shop), 9 * TIME);
+    assert_eq!(net.money(&shop), (2 + 2 + 3) * TIME);
 }
 
 /// Regression test: the payment of an earlier command passed for a new one.

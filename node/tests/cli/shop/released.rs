@@ -65,8 +65,9 @@ fn wallet_receipts_and_watcher_of_dd84637_continue() {
     let net = Stored::start(include_bytes!("../../data/network-dd84637.tar.zst"));
     let (cli, stored) =
         (|line: &str| net.cli(line), |name| std::fs::read_to_string(net.home.path().join(name)).unwrap());
-    until("a current node", || run(&mut cli("--json getblockchaininfo")).json()["current"] == true);
-    assert_eq!(run(&mut cli("--keystore wallet.json history --csv")).ok().out, stored("expected-history.csv"));
+    // For a minute, the blocks continue the stored dates (B-12).
+    let history = run(&mut cli("--keystore wallet.json history --csv --old-chain")).ok().out;
+    assert_eq!(history, stored("expected-history.csv"));
     run(&mut cli(&format!("--keystore wallet.json pay {}", stored("paid-request.txt")))).fails_with("--again");
     // The stored blocks have no summaries, so a large wallet must not take their activity for none.
     assert_eq!(run(&mut cli("--json getactivity 1")).json()["complete"], false);
