@@ -148,6 +148,12 @@ pub const REDIAL_MAX_MS: u64 = 5_000;
 /// Connection timeout, in milliseconds. The OS retransmits a TCP SYN after 1, 3 and 7 s, so a new
 /// attempt reaches a restarted peer sooner than the last retransmission.
 pub const CONNECT_TIMEOUT_MS: u64 = 5_000;
+// A follower's dial can last until its timeout, as where UDP is dropped, and its pause has up to 25 % of jitter. Then a
+// handshake, a status and a block must fit.
+const _: () = assert!(
+    timecoin_protocol::bounds::LISTENING_MS >= CONNECT_TIMEOUT_MS + REDIAL_MAX_MS * 5 / 4 + 3_500,
+    "a validator listens until each follower has redialled (D-18)"
+);
 /// Interval between pings of each connection, in milliseconds.
 pub const PING_INTERVAL_MS: u64 = 2_000;
 /// Ping timeout, in milliseconds. A shorter timeout would drop peers that receive blocks over a slow link.
@@ -300,6 +306,9 @@ pub const COMPACT_BLOCKS: u64 = 64;
 pub const COMPACT_BYTES: u64 = 64 * 1024 * 1024;
 /// Free disk space below which the node stops, in bytes. Leaves enough for a clean shutdown.
 pub const DISK_FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
+/// Free disk space below which a node with a budget removes further blocks, in bytes (D-24). The margin above the
+/// minimum is for the growth of its files between two checks.
+pub(crate) const DISK_FREE_BYTES_PRUNED: u64 = DISK_FREE_BYTES_MIN + 64 * 1024 * 1024;
 /// Free disk space below which the operator is warned, in bytes.
 pub const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
 /// Free space on the vote history's disk below which the node stops, in bytes.

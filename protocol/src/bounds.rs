@@ -101,10 +101,25 @@ pub const STATUS_BATCHES_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12). A block that is dated in
 /// the future stops the chain until then, so this bounds the harm of a faulty proposer.
 pub(crate) const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
+/// Largest lead of the system's date over the chain that counts at once, and the least time for which a larger one must
+/// last, in milliseconds (B-12).
+pub const DATE_GRACE_MS: u64 = 60_000;
+
+/// Returns the time for which a date that leads the chain's by `lead_ms` must last before it dates blocks, in
+/// milliseconds: a minute for each whole week, and at least one (B-12).
+#[must_use]
+pub fn date_patience_ms(lead_ms: u64) -> u64 {
+    DATE_GRACE_MS.saturating_mul((lead_ms / (7 * 86_400_000)).max(1))
+}
+
 /// A suspended key signs again after an epoch closes with a block dated more than this many
 /// milliseconds after its last possible vote (D-15). Blocks may be dated up to 2,000 ms
 /// ahead (B-12); the rest allows for clock skew.
 pub const HISTORY_MARGIN_MS: u64 = 10_000;
+
+/// Time for which a validator listens after its start, in milliseconds (D-18). The node asserts that it outlasts the
+/// longest pause between two dials of a follower.
+pub const LISTENING_MS: u64 = 15_000;
 
 /// Returns the age of the last block above which a chain is stale (D-18), in milliseconds. That is ten block intervals,
 /// but at least a minute, since an absent proposer can cost more than ten short ones.

@@ -13,6 +13,8 @@ voting: true
 followers: 0
 # With true, followers serve wallets on port 24104 of their Service, and are ready by its /readyz.
 publicRpc: false
+# With true, followers keep all blocks, even if the settings prune.
+archive: false
 
 # Settings of all nodes, as in `TIMED_NODE__PRUNE: 5GB`. `$(POD_NAME)` stands for the pod's name.
 settings: {}

@@ -11,6 +11,12 @@ use std::process::{Command, Stdio};
 
 /// Default length of an epoch in a [`NetworkDirectory`].
 pub const EPOCH_BLOCKS: u64 = 5;
+/// Keys of founders that never start, and the bond of each.
+const ABSENT_KEYS: [&str; 2] = [
+    "ead77536ce4ef71a418b62d6078bab6a391000ff8bd8c4ee2ee9daf392d536a0",
+    "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a",
+];
+const ABSENT_UNITS: i64 = 100_000_000_000;
 
 /// Removes the addresses from a genesis file. They have fixed ports, which tests must not dial.
 pub fn remove_bootstrap(genesis: &Path) {
@@ -44,6 +50,24 @@ impl NetworkDirectory {
         network
     }
 
+    /// Turns the network into a testnet, whose validators listen and have their notes in their home directory.
+    pub fn into_testnet(self) -> Self {
+        let mut file: toml::Table = read_to_string(self.path("genesis.toml")).unwrap().parse().unwrap();
+        file.insert("network".to_owned(), "testnet".into());
+        // A testnet needs three founders. Beside a sole validator, two have so little weight that they never matter.
+        let outputs = file["outputs"].as_array_mut().unwrap();
+        if outputs[1]["lock"].get("bond").is_none() {
+            outputs[0]["amount"] = (1_000 * ABSENT_UNITS).into();
+            for key in ABSENT_KEYS {
+                let mut absent = outputs[0].clone();
+                (absent["amount"], absent["lock"]["bond"]["validator"]) = (ABSENT_UNITS.into(), key.into());
+                outputs.push(absent);
+            }
+        }
+        std::fs::write(self.path("genesis.toml"), file.to_string()).unwrap();
+        self
+    }
+
     /// Returns a path within the network's directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join("net").join(name)
@@ -61,7 +85,7 @@ impl NetworkDirectory {
         let mut node = command(wrapper[0]);
         node.args(&wrapper[1..]).arg(timed());
         let mut node = Node::run(node);
-        node.current_dir(&directory);
+        node.current_dir(&directory).env("HOME", self.path("home"));
         node.env("TIMED_NODE__GENESIS", text(&self.path("genesis.toml")));
         node.env("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/udp/0/quic-v1");
         node.envs(name.starts_with("node-").then_some(("TIMED_VALIDATOR__KEY_FILE", "validator.key")));

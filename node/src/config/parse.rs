@@ -201,18 +201,17 @@ impl<'a> Checker<'a> {
 
     fn retention(&mut self) -> Option<Retention> {
         let node = &self.effective.settings.node;
-        let Some(text) = self.added_text("node.prune") else {
-            return (node.keep_epochs > 0).then_some(Retention::Epochs(node.keep_epochs));
-        };
-        let bytes = size_bytes(text);
-        if bytes.is_none() {
+        let text = self.added_text("node.prune");
+        let budget = text.and_then(size_bytes).map(Retention::Bytes);
+        if let (Some(text), None) = (text, budget) {
             self.wrong_kind("node.prune", SIZE_FORMAT, text);
-        } else if node.archive {
-            self.wrong_kind("node.prune", "empty while node.archive asks for all blocks", text);
-        } else if node.keep_epochs > 0 {
-            self.wrong_kind("node.prune", "empty unless node.keep_epochs is 0, since only one limit can hold", text);
         }
-        bytes.map(Retention::Bytes)
+        // `timed init` writes a budget by itself, so either of the other settings is the operator's choice.
+        match node.keep_epochs {
+            _ if node.archive => None,
+            0 => budget,
+            epochs => Some(Retention::Epochs(epochs)),
+        }
     }
 
     fn profile(&mut self) -> Option<Profile> {

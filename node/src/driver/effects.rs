@@ -218,7 +218,7 @@ impl EffectHandler {
 
     fn request(&self, id: RequestId, destination: Destination, request: &Request) -> Option<RequestId> {
         let kind = request.kind();
-        if crate::sync::supersedes(&self.view, self.readers.lag(), kind) {
+        if crate::sync::supersedes(&self.view, self.readers.lag(), request) {
             return Some(id);
         }
         let Some(peer) = self.resolve(destination) else { return Some(id) };

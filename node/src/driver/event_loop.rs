@@ -177,7 +177,7 @@ impl<'a> EventLoop<'a> {
         if let Some(jump_ms) = self.clock.take_jump() {
             tracing::warn!(
                 jump_ms,
-                "the clock was set, or the machine slept; blocks follow the new date, after a minute if it is far ahead"
+                "the clock was set, or the machine slept; blocks follow the new date, after a minute or more if it is far ahead"
             );
             self.decider.engine.set_date_offset(now, self.clock.date_offset_ms());
             self.notes.push(Note::DateOffset(self.clock.date_offset_ms()));

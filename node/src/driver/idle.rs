@@ -2,7 +2,7 @@
 //! nothing is lost while blocks arrive on time.
 
 use std::time::Duration;
-use timecoin_protocol::engine::{Destination, Effect, Gauges, RequestId};
+use timecoin_protocol::engine::{Destination, Effect, Gauges, RequestId, Signing};
 use timecoin_protocol::wire::Request;
 
 /// Time for which an idle node sends no status request after a peer was in sync with it, in
@@ -27,6 +27,7 @@ impl Activity {
     pub(super) fn is_idle(&self) -> bool {
         self.gauges.round == 0
             && self.gauges.pool_transactions == 0
+            && !matches!(self.gauges.signing, Signing::Recovering { .. })
             && !self.is_sealing
             && self.block_delay_ms <= IDLE_BLOCK_DELAY_MS_MAX
             && self.caught_up_since.is_some_and(|since| since < Duration::from_millis(IDLE_STATUS_PAUSE_MS))
@@ -45,18 +46,21 @@ pub(super) const fn periodic_request(effect: &Effect) -> Option<RequestId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use timecoin_protocol::validator::Weight;
 
     #[test]
     fn any_sign_of_work_or_of_loss_ends_the_pause_n_22() {
         let gauges = Gauges::default();
         let idle = Activity { gauges, is_sealing: false, block_delay_ms: 0, caught_up_since: Some(Duration::ZERO) };
         assert!(idle.is_idle());
+        let listening = Signing::Recovering { heard: Weight(1), total: Weight(1) };
         for activity in [
             Activity { gauges: Gauges { round: 1, ..gauges }, ..idle },
             Activity { gauges: Gauges { pool_transactions: 1, ..gauges }, ..idle },
             Activity { block_delay_ms: IDLE_BLOCK_DELAY_MS_MAX + 1, ..idle },
             Activity { caught_up_since: Some(Duration::from_millis(IDLE_STATUS_PAUSE_MS)), ..idle },
             Activity { is_sealing: true, ..idle },
+            Activity { gauges: Gauges { signing: listening, ..gauges }, ..idle },
             Activity { caught_up_since: None, ..idle },
         ] {
             assert!(!activity.is_idle(), "{activity:?}");

@@ -1,6 +1,8 @@
 //! Watches the disks: reports one that hangs or takes no files, and stops the node before one is full.
 
-use crate::bounds::{DISK_CHECK_INTERVAL_MS, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED};
+use crate::bounds::{
+    DISK_CHECK_INTERVAL_MS, DISK_FREE_BYTES_PRUNED, HISTORY_FREE_BYTES_MIN, HISTORY_FREE_BYTES_WARNED,
+};
 use crate::config::Retention;
 use crate::failure::Failure;
 use crate::platform::{DiskSpace, free_bytes};
@@ -80,7 +82,7 @@ pub(super) async fn watch(
             }
             if can_prune {
                 let space = DiskSpace::of(free_bytes.unwrap_or(u64::MAX));
-                if space != DiskSpace::Enough {
+                if free_bytes.is_some_and(|free_bytes| free_bytes < DISK_FREE_BYTES_PRUNED) {
                     view.disks.space_wanted.notify_one();
                 }
                 // Another program can fill a disk between two checks, so pruning gets one interval to help.

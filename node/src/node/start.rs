@@ -37,6 +37,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::engine::{Config, Engine, Past, Time};
 use timecoin_protocol::keys::SecretKey;
 use tokio::sync::{mpsc, watch};
@@ -210,6 +211,10 @@ async fn open(
         let genesis = Arc::clone(&config.genesis);
         let mut engine = Engine::new(config, state, last_commit, ledger);
         engine.set_checkpoints(checkpoints.clone());
+        // Tests keep a devnet for years, and a halted one costs nothing.
+        if genesis.network == NetworkKind::Devnet {
+            engine.relax_dates();
+        }
         let _work = LongWork::begin("applying the last blocks");
         let consensus = Consensus::restore(engine, journal, records)?;
         trust::check(Some(&reader), consensus.engine().chain_state(), &genesis, &checkpoints, now.millis())?;

@@ -15,7 +15,7 @@ pub use descriptors::has_free_descriptors;
 pub use disk_space::{DiskSpace, free_bytes};
 pub use signals::StopSignals;
 pub(crate) use system::{
-    create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, lacks_shell, logs_to_journal,
+    boot_id, create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, lacks_shell, logs_to_journal,
     make_public, notify_service, open_files_max, ownership, present_name, processor_waits, reuse_address,
     thread_cpu_time,
 };

@@ -195,6 +195,15 @@ pub(crate) fn processor_waits() -> Option<ProcessorWaits> {
     Some(ProcessorWaits { total: std::time::Duration::from_nanos(numbers.next()??), count: numbers.next()?? })
 }
 
+/// Returns a text that differs after each boot of the machine.
+pub(crate) fn boot_id() -> Option<String> {
+    if cfg!(target_os = "linux") {
+        std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
+    } else {
+        Some(sysinfo::System::boot_time().to_string())
+    }
+}
+
 /// Returns the CPU time that the current thread has used.
 pub(crate) fn thread_cpu_time() -> Option<std::time::Duration> {
     rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().ok()

@@ -113,6 +113,11 @@ pub(crate) const fn processor_waits() -> Option<ProcessorWaits> {
     None
 }
 
+/// Returns `None`: Windows derives the time of its boot from the date.
+pub(crate) const fn boot_id() -> Option<String> {
+    None
+}
+
 /// Returns `None`: Windows counts the CPU time of a thread too coarsely.
 pub(crate) const fn thread_cpu_time() -> Option<std::time::Duration> {
     None

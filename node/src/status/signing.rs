@@ -5,6 +5,7 @@ use super::liveness::Liveness;
 use crate::clock::{date, date_text};
 use crate::view::View;
 use std::sync::atomic::Ordering;
+use timecoin_protocol::bounds::LISTENING_MS;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::{Height, Weight};
 
@@ -34,10 +35,10 @@ pub const fn word(signing: &Signing) -> &'static str {
 pub fn reason(signing: &Signing) -> Option<String> {
     match signing {
         Signing::NoKey | Signing::Enabled => None,
-        Signing::Recovering { heard, total } if is_listening(*heard, *total) => Some(
-            "the last block is old, so this node first listens for 10 s for later ones that this key has signed"
-                .to_owned(),
-        ),
+        Signing::Recovering { heard, total } if is_listening(*heard, *total) => Some(format!(
+            "this node first listens for up to {} s, in case a peer has later blocks that this key has signed",
+            LISTENING_MS / 1_000
+        )),
         Signing::Recovering { heard, total } => Some(format!(
             "waiting for other validators to report what this key has signed: {} % of the voting weight has answered, more \
              than two thirds are needed",
@@ -47,7 +48,7 @@ pub fn reason(signing: &Signing) -> Option<String> {
     }
 }
 
-/// Returns whether a recovery goes on although a quorum has answered, as it does on a stale chain (D-18).
+/// Returns whether a recovery goes on although a quorum has answered, because the validator listens (D-18).
 const fn is_listening(heard: Weight, total: Weight) -> bool {
     heard.0 as u128 * 3 > total.0 as u128 * 2
 }
@@ -157,7 +158,7 @@ impl Outlook {
 pub const fn why(cause: Cause) -> &'static str {
     match cause {
         Cause::Missing => "there was no vote history for this key, which may have voted elsewhere",
-        Cause::OlderThanBlocks => "the vote history is older than the blocks: the key may have voted since",
+        Cause::OlderThanBlocks => "the vote history is an old copy: the key may have voted since",
         Cause::NewerThanBlocks => "the blocks are older than the vote history and are fetched again",
         Cause::OwnSignature => {
             "a peer holds a signature of this key that is not in its vote history: the history is old, or \

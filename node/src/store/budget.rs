@@ -1,7 +1,8 @@
 //! Prunes by size, as Bitcoin Core does (`SPEC.md` D-24).
 //!
 //! A limit in epochs must allow for spam, and so leaves an idle network with hours of history in room for months. With
-//! a *budget*, the oldest blocks go only when the blocks and their index rows exceed it, or when their disk is low.
+//! a *budget*, the oldest blocks go only when the blocks and their index rows exceed it, or when the node would
+//! otherwise stop for a full disk. A removal cannot be undone, so then no more go than needed, and none in vain.
 //!
 //! The size of the rows is estimated from their number, and is charged to the blocks in proportion to their own size.
 //! That is wrong for a chain whose load has changed, so pruning measures again after each cut.
@@ -12,7 +13,7 @@ use super::disks::free_beside_blocks;
 use super::ledger::published::Published;
 use super::ledger::sweep::sweep_waiting;
 use super::prune::prune;
-use crate::bounds::DISK_FREE_BYTES_WARNED;
+use crate::bounds::{DISK_FREE_BYTES_MIN, DISK_FREE_BYTES_PRUNED};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use timecoin_protocol::genesis::Genesis;
@@ -27,7 +28,7 @@ pub(super) struct Budget<'a> {
     pub(super) bytes: u64,
     /// The first block that stays in any case.
     pub(super) floor: Height,
-    /// The data directory. The disk of its blocks must not be low.
+    /// The data directory. The disk of its blocks must not be full.
     pub(super) dir: Option<&'a Path>,
 }
 
@@ -40,14 +41,14 @@ impl Budget<'_> {
         genesis: &Genesis,
         stopped: &AtomicBool,
     ) -> Result<(), StoreError> {
-        let lowest = || blocks.kept().iter().next();
         while !stopped.load(Ordering::Relaxed) {
             let free_bytes = self.dir.and_then(free_beside_blocks).unwrap_or(u64::MAX);
-            let mut usage = Usage {
-                pieces: blocks.files().sizes()?,
-                rows_bytes: published.overlay().base().block_rows_bytes(),
-                shortage_bytes: DISK_FREE_BYTES_WARNED.saturating_sub(free_bytes),
-            };
+            let ledger = published.overlay();
+            let pieces = blocks.files().sizes()?;
+            // A restart replays the blocks above the checkpoint.
+            let shortage_bytes = shortage_bytes(&pieces, self.floor.min(ledger.base().height()), free_bytes);
+            let mut usage = Usage { pieces, rows_bytes: ledger.base().block_rows_bytes(), shortage_bytes };
+            drop(ledger); // an open reader prevents the reuse of freed pages
             // Pruned blocks leave index rows behind, which count against the budget. Delete those first, so that fewer
             // blocks have to be pruned. That is slow, so skip it if the disk is nearly full. Also skip it if the stored
             // chain has a gap, since it would delete the rows of the blocks that are still kept below the gap (D-28).
@@ -60,19 +61,29 @@ impl Budget<'_> {
                 break;
             }
             let Some(cut) = usage.cut(self.bytes) else { break };
-            let before = lowest();
+            let before = blocks.kept();
             // If the stored chain has a gap, `prune` removes the blocks below it all at once or not at all (D-28). So
             // raise the cut to `blocks.first()`, which is the first block after the last gap.
             prune(published, blocks, cut.max(blocks.first()).min(self.floor), genesis, stopped)?;
-            if lowest() == before {
+            let removed = before.without(&blocks.kept());
+            if removed.is_empty() {
                 break;
             }
             if usage.shortage_bytes > 0 {
-                tracing::warn!(first = %blocks.first(), "the disk is low, so old blocks were removed; free some space");
+                tracing::warn!(
+                    "the disk is nearly full, so old blocks were removed for good: {removed}; free some space"
+                );
             }
         }
         Ok(())
     }
+}
+
+/// Returns the size of the blocks that must go for a disk with `free_bytes`. Only `pieces` below `floor` can.
+fn shortage_bytes(pieces: &[(Height, u64)], floor: Height, free_bytes: u64) -> u64 {
+    let removable_bytes: u64 = pieces.iter().filter(|(end, _)| *end <= floor).map(|(_, bytes)| bytes).sum();
+    let can_go_on = free_bytes.saturating_add(removable_bytes) >= DISK_FREE_BYTES_MIN;
+    if can_go_on { DISK_FREE_BYTES_PRUNED.saturating_sub(free_bytes).min(removable_bytes) } else { 0 }
 }
 
 /// The space that the blocks take.
@@ -113,6 +124,29 @@ mod tests {
     use super::*;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
+
+    /// Regression test: 1.9 GB of free space, and a start that was refused anyway, cost all but 12 epochs.
+    #[test]
+    fn a_disk_costs_blocks_only_near_its_limit_and_only_if_the_node_then_goes_on_d_24() {
+        for seed in 0..2_000 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let pieces: Vec<(Height, u64)> = (1..40).map(|end| (Height(end), rng.random_range(1..9_000_000))).collect();
+            let floor = Height(rng.random_range(0..40));
+            let free_bytes = rng.random_range(0..2 * DISK_FREE_BYTES_PRUNED);
+            let below = |cut: Height| pieces.iter().take(cut.0 as usize).map(|(_, bytes)| bytes).sum::<u64>();
+            let shortage_bytes = shortage_bytes(&pieces, floor, free_bytes);
+            match (Usage { pieces: pieces.clone(), rows_bytes: 0, shortage_bytes }).cut(u64::MAX) {
+                Some(cut) => {
+                    assert!(cut <= floor && free_bytes + below(cut) >= DISK_FREE_BYTES_MIN, "seed {seed}");
+                    assert!(free_bytes + below(Height(cut.0 - 1)) < DISK_FREE_BYTES_PRUNED, "seed {seed}");
+                }
+                None => {
+                    let is_in_vain = floor.0 == 0 || free_bytes + below(floor) < DISK_FREE_BYTES_MIN;
+                    assert!(is_in_vain || free_bytes >= DISK_FREE_BYTES_PRUNED, "seed {seed}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn a_cut_removes_enough_and_at_most_one_piece_more_d_24() {

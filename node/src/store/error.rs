@@ -175,7 +175,8 @@ pub enum StoreError {
     /// The disk is nearly full, so the node stopped or did not start.
     #[error(
         "only {} MB are left on the disk with {}; a node needs {} MB for its data, and {} MB for a vote history on \
-         another disk. Nothing is lost: free some space and start it again. To remove old blocks, run `timed db prune`",
+         another disk. No file is damaged: free some space and start it again. To remove old blocks for good, run \
+         `timed db prune --keep-epochs 12`",
         free_bytes / 1_000_000, path.display(), DISK_FREE_BYTES_MIN.div_ceil(1_000_000),
         HISTORY_FREE_BYTES_MIN.div_ceil(1_000_000)
     )]

@@ -39,7 +39,7 @@
 //! | `blocks` | committed blocks, in `blocks.redb` and `blocks/` |
 //! | `ledger` | unspent outputs and indexes: `ledger.redb`, and the layers |
 //! | `journal` | the write-ahead log, and the commands for vote histories |
-//! | `staleness`, `role` | the one decision whether a vote history is an old copy |
+//! | `staleness` | the one decision whether a vote history is an old copy |
 //! | `snapshots` | files with the unspent outputs after one block, for nodes that join |
 //! | `open`, `maintenance` | the start of a node, and `timed db` |
 //! | `sorter`, `long_work` | bounded memory and progress messages, for work on all outputs |
@@ -66,7 +66,6 @@ mod reader;
 mod remains;
 mod rename;
 mod rescued;
-mod role;
 mod snapshots;
 mod sorter;
 mod staleness;
@@ -86,7 +85,7 @@ pub use journal::history_files::{
     HistorySummary, create_history, create_history_on, export_history, import_history, show_history, vouch,
 };
 pub(crate) use journal::history_files::{check_history, peek_history};
-pub(crate) use journal::last_signed::forget_origin;
+pub(crate) use journal::notes::Notes;
 pub(crate) use journal::open_history::current_history;
 pub(crate) use journal::retirement::OldHistory;
 pub use journal::sync_times::SyncTimes;
@@ -105,7 +104,6 @@ pub(crate) use open::{confirm_last_block, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};
 pub(crate) use remains::{LINKED_EPOCHS, Remains, last_block};
 pub(crate) use rescued::{RESCUED_BLOCKS, adopt_waiting, forget_rescued};
-pub(crate) use role::Role;
 pub(crate) use snapshots::adoption::prepare_download;
 pub use snapshots::adoption::{import_snapshot, remove_unfinished};
 pub(crate) use snapshots::download::{DownloadFiles, PartFile};

@@ -55,12 +55,11 @@ pub(super) fn save_all(
     is_hurried: impl Fn() -> bool,
 ) -> String {
     journal.history.iter_mut().for_each(OpenHistory::set_aside);
-    journal.outdate_copies();
     tell(&format!("{mishap}. {SAVING}"));
     loop {
         let attempt = || (journal.secure(), mark_pending(dir), save(chain, dir, files));
         let (of_history, marked, of_data) = until_quiet(dir, &is_hurried, attempt);
-        journal.outdate_copies();
+        journal.renew_notes();
         journal.history.iter().for_each(OpenHistory::leave_copy);
         // Retry while the directory refuses writes, but not on a full disk: each attempt would only fill it again.
         let refusal = marked.err().filter(|error| error.kind() != io::ErrorKind::StorageFull && !is_hurried());

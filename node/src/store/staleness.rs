@@ -1,31 +1,20 @@
 //! Decides whether a vote history is stale (`SPEC.md` D-16, `STORE.md` D-33).
 //!
 //! An old copy of a history looks like the real one, and a validator that used it could sign twice. The rule is: **a
-//! history is stale if anything on this machine shows that its key has signed more.** A start and all commands ask
-//! [`judge`], which hears three witnesses:
-//!
-//! | Witness | Exposes |
-//! |---|---|
-//! | the history with which this data last ran, at its own path | a copy or move of a running node, a changed setting |
-//! | the [notes](super::journal::last_signed) of this data directory, and of the one that it was copied from | a restore, down to one vote |
-//! | the blocks | a restore that has reached the notes too |
-//!
-//! Each witness is only a path to look at, and is believed for its content: the same key and network, and more progress.
-//! So none depends on whether another file exists, or on what another defence has done.
-//!
-//! A machine that was restored as a whole has no witness. Only peers can expose it (D-17, D-18).
+//! history is stale if a [note](super::journal::notes) or a stored block has a signature that it lacks.** A start and
+//! all commands apply it. A machine that was restored as a whole has neither, so only peers can expose it (D-17, D-18).
 
 use super::blocks::{BlockFiles, BlockStore};
 use super::database::DatabaseFile;
+use super::journal::StoredJournal;
 use super::journal::history_files::{durable_head, peek, read_exported};
-use super::journal::last_signed::{noted_entries, noted_role};
-use super::journal::{JournalHead, Provenance, StoredJournal};
+use super::journal::notes::{Note, Notes};
 use super::ledger::base::Base;
 use super::ledger::overlay::Overlay;
 use super::ledger::rebuild::replay;
-use super::open::{Extent, usable_blocks};
+use super::open::{is_behind, usable_blocks};
 use super::open_file::id_at;
-use super::{HistoryHead, Role, StoreError, StoreFile, current_history, rescued};
+use super::{HistoryHead, StoreError, StoreFile, current_history, rescued};
 use crate::platform::link_target;
 use redb::backends::InMemoryBackend;
 use std::fmt;
@@ -33,7 +22,6 @@ use std::path::{Path, PathBuf};
 use timecoin_client::text::quoted;
 use timecoin_protocol::engine::has_unrecorded_precommit;
 use timecoin_protocol::genesis::Params;
-use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
 
@@ -42,41 +30,13 @@ use timecoin_protocol::validator::Height;
 pub(crate) enum Stale {
     /// A node is running with the real history, which is this file.
     InUse(PathBuf),
-    /// The real history is at hand, and belongs at `target`.
-    Outrun { real: PathBuf, target: PathBuf, data: RealData },
+    /// The real history is at hand, and belongs at `target`. It has run with the data directory `from`, and `to` is
+    /// this node's.
+    Outrun { real: PathBuf, target: PathBuf, from: PathBuf, to: PathBuf },
     /// A note names a later signature, made at this tip.
     Noted(Height),
     /// The stored blocks are later.
     Blocks,
-}
-
-/// The place of the blocks that belong to the real history.
-#[derive(Debug)]
-pub(crate) enum RealData {
-    /// They are in this node's data directory, or are lost.
-    Here,
-    /// Its node has saved them in `from` (D-32), and this node needs them in `to`.
-    Saved { from: PathBuf, to: PathBuf },
-    /// They are in `from`, the original of this node's data directory `to`, which can still run.
-    Original { from: PathBuf, to: PathBuf },
-}
-
-/// The files of a validator.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Site<'a> {
-    /// The file that has the history, or is going to get it.
-    pub file: &'a Path,
-    /// The data directory.
-    pub dir: &'a Path,
-    pub network: GenesisHash,
-}
-
-/// The stored blocks. If they may outrun a real history, `ledger` must know their epochs.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct StoredChain<'a> {
-    pub extent: Extent,
-    pub blocks: &'a BlockStore,
-    pub ledger: &'a Overlay,
 }
 
 /// The vote history that a command is about.
@@ -84,7 +44,7 @@ pub(super) struct StoredChain<'a> {
 pub(crate) enum Candidate<'a> {
     /// The one that a start would use now.
     Present,
-    /// The present history in a relaunch. Its export promises to list all votes, so no excuse for later blocks counts.
+    /// The present history in a relaunch. Its export promises to list all votes, so any later block makes it stale.
     Relaunched,
     /// The one that an import of this file would leave.
     Imported(&'a Path),
@@ -92,115 +52,77 @@ pub(crate) enum Candidate<'a> {
     Vouched(PublicKey),
 }
 
-/// Returns what a start would find about `candidate`, with the history `configured` and the data in `dir`. Changes
-/// nothing. An unreadable file proves nothing, since a validator must be able to leave a broken disk.
+/// Returns what a start would find about `candidate`, with the history `configured`. Changes nothing. An unreadable
+/// file proves nothing, since a validator must be able to leave a broken disk.
 pub(crate) fn staleness(
     candidate: Candidate<'_>,
     configured: &Path,
-    dir: &Path,
-    network: GenesisHash,
-    params: impl FnOnce() -> Option<Params>,
+    notes: &Notes,
+    params: Option<Params>,
 ) -> Option<Stale> {
     let file = &current_history(configured);
-    let history = &match candidate {
-        Candidate::Present | Candidate::Relaunched => peek(file).ok()??,
-        Candidate::Imported(export) => {
-            let mut history = StoredJournal::read(StoreFile::History, InMemoryBackend::new()).ok()?;
-            history.import(read_exported(export).ok()?.0).ok()?;
-            history
-        }
-        Candidate::Vouched(key) => {
-            let mut history = StoredJournal::read(StoreFile::History, InMemoryBackend::new()).ok()?;
-            history.begin_vouched(key).ok()?;
-            history
-        }
-    };
+    let mut history = StoredJournal::read(StoreFile::History, InMemoryBackend::new()).ok()?;
+    match candidate {
+        Candidate::Present | Candidate::Relaunched => history = peek(file).ok()??,
+        Candidate::Imported(export) => history.import(read_exported(export).ok()?.0).ok()?,
+        Candidate::Vouched(key) => history.begin_vouched(key).ok()?,
+    }
     let by_blocks = || {
-        let files = BlockFiles::look_at(dir, network).ok()??;
-        let database = DatabaseFile::look_at(StoreFile::Ledger, dir).ok()??;
-        let base = Base::of(&database).ok()?;
         let head = history.head.as_ref()?;
+        let files = BlockFiles::look_at(&notes.dir, notes.network).ok()??;
+        let database = DatabaseFile::look_at(StoreFile::Ledger, &notes.dir).ok()??;
+        let base = Base::of(&database).ok()?;
         let written = usable_blocks(&files, files.written(base.height()).ok()?, base.height(), Some(head)).ok()?;
-        let extent = Extent::of(&files, &base, written, head).ok()?;
-        if matches!(candidate, Candidate::Relaunched) && !head.history()?.is_retired && extent.is_newer_than(head.tip) {
+        if head.history()?.is_retired || !is_behind(head.tip, written, base.height()) {
+            return None;
+        }
+        if matches!(candidate, Candidate::Relaunched) {
             return Some(Stale::Blocks);
         }
         let blocks = base.blocks(files, written.last).ok()?;
-        // If the blocks are newer than the vote history, `judge` may search them for a precommit of ours that the
-        // history lacks. It needs each block's validator set, which the ledger on disk may lack after a crash. In that
-        // case, first replay the remaining blocks into the ledger.
-        let needs_epochs = extent.is_newer_than(head.tip) && extent.may_outrun(history) && base.height() < written.last;
-        let ledger = if needs_epochs { replay(base, &blocks, &params()?).ok()?.0 } else { Overlay::new(base) };
-        judge(history, None, Some(StoredChain { extent, blocks: &blocks, ledger: &ledger })).ok()?
+        // The search needs each block's validator set, which the ledger on disk may lack after a crash.
+        let lacks_epochs = base.height() < written.last;
+        let ledger = if lacks_epochs { replay(base, &blocks, &params?).ok()?.0 } else { Overlay::new(base) };
+        lacks_precommit(&history, &blocks, &ledger).ok()?.then_some(Stale::Blocks)
     };
-    judge(history, Some(Site { file, dir, network }), None).ok()?.or_else(by_blocks)
+    by_notes(&history, file, notes).or_else(by_blocks)
 }
 
-/// Returns the proof that `history` is stale, if the files of `site` or the blocks of `chain` hold one. A start asks
-/// about each in turn, since it must know of the files before it chooses its last block.
-///
-/// # Errors
-/// A block that would have to clear the history cannot be read.
-pub(super) fn judge(
-    history: &StoredJournal,
-    site: Option<Site<'_>>,
-    chain: Option<StoredChain<'_>>,
-) -> Result<Option<Stale>, StoreError> {
-    let Some((tip, head)) = history.head.as_ref().and_then(|it| Some((it.tip, it.history()?))) else { return Ok(None) };
-    // `history` may be a copy, so look for its original at the paths that the data directory has saved: the one used
-    // for the last signature, and the one used at the last start. Earlier releases save only the second.
-    let roles = Vec::from_iter(site.iter().flat_map(|it| [noted_role(it.dir), Role::at_last_start(it.dir)]).flatten());
-    if let Some(proof) = site.and_then(|site| roles.iter().find_map(|role| real_history(history, head, site, role))) {
-        return Ok(Some(proof));
+/// Returns the proof that `history`, which is or will be in `file`, is behind the key's last noted signature.
+pub(super) fn by_notes(history: &StoredJournal, file: &Path, notes: &Notes) -> Option<Stale> {
+    if let Some(real) = notes.holder() {
+        return Some(Stale::InUse(real));
     }
-    // Skip the remaining checks if signing with this vote history is disabled anyway. Also skip them if the operator
-    // has declared that the key's earlier signatures no longer count.
-    if head.doubt.is_some() || head.is_retired || history.provenance() == Some(Provenance::Vouched) {
-        return Ok(None);
-    }
-    // After each signature, the node saves the vote history's tip and entry number in a separate file. A saved number
-    // above the history's own proves that the history lacks a signature. But numbering restarts when a lost history is
-    // replaced. So skip a replacement that may not sign yet (`is_complete` is false), and ignore numbers saved at a
-    // lower tip, which may stem from the lost history.
-    if let Some(site) = site
-        && history.is_complete()
-    {
-        let dirs = roles.iter().map(|role| role.dir.as_path()).chain([site.dir]);
-        let noted = dirs.flat_map(|dir| noted_entries(dir, site.file, head.key, site.network));
-        if let Some((later, _)) = noted.filter(|(at, number)| *at >= tip && *number > history.last_number()).max() {
-            return Ok(Some(Stale::Noted(later)));
-        }
-    }
-    let Some(chain) = chain.filter(|chain| chain.extent.is_newer_than(tip)) else { return Ok(None) };
-    let is_stale = !chain.extent.may_outrun(history) || has_later_precommit(history, &head.key, tip, chain)?;
-    Ok(is_stale.then_some(Stale::Blocks))
+    let note = notes.latest()?;
+    let lags = history.progress() < note.progress;
+    // A copy's own note is never ahead of it, but leads to its original, which may have run under another user or
+    // version. A whole copy of a devnet is a network of its own.
+    let real = if lags || !notes.machine.is_empty() { real_history(history, &note, file, notes) } else { None };
+    let used_vouching = note.origin.as_ref().and_then(|origin| origin.vouching);
+    let is_void = history.vouching().is_some_and(|vouching| Some(vouching) != used_vouching);
+    // A history that may not sign does no harm, and one that replaces a lost history begins behind the note.
+    real.or_else(|| (lags && history.is_complete() && !is_void).then_some(Stale::Noted(note.progress.0)))
 }
 
-/// Returns the history of `role` as a proof, if it is another file of the same validator that is in use or further.
-fn real_history(history: &StoredJournal, head: &HistoryHead, site: Site<'_>, role: &Role) -> Option<Stale> {
-    let real = current_history(role.history.as_ref()?);
-    if is_same_file(&real, site.file) {
+/// Returns the history that has made the signature of `note`, if that is another file and is in use or further.
+fn real_history(history: &StoredJournal, note: &Note, file: &Path, notes: &Notes) -> Option<Stale> {
+    let origin = note.origin.as_ref()?;
+    let real = current_history(&origin.history);
+    let is_of_validator = |head: &HistoryHead| (head.key, head.genesis) == (notes.key, Some(notes.network));
+    if is_same_file(&real, file) || !durable_head(&real)?.history().is_some_and(is_of_validator) {
         return None;
     }
-    let is_of_validator = |other: &&HistoryHead| other.key == head.key && other.genesis == Some(site.network);
     let other = match peek(&real) {
-        Err(StoreError::HistoryInUse { .. }) => {
-            let is_ours = durable_head(&real)?.history().filter(is_of_validator).is_some();
-            return is_ours.then_some(Stale::InUse(real));
-        }
-        other => other.ok()?.filter(StoredJournal::is_complete)?,
+        Err(StoreError::HistoryInUse { .. }) => return Some(Stale::InUse(real)),
+        other => other.ok()??,
     };
-    let voted = other.head.as_ref().and_then(JournalHead::history).filter(is_of_validator)?.voted?;
-    if (Some(voted), other.last_number()) <= (head.voted, history.last_number()) {
-        return None;
-    }
-    let data = match role.dir.clone() {
-        dir if is_same_file(&dir, site.dir) => RealData::Here,
-        from if rescued::is_waiting(&from) => RealData::Saved { from, to: site.dir.to_owned() },
-        from if from.join(StoreFile::Blocks.name()).exists() => RealData::Original { from, to: site.dir.to_owned() },
-        _ => RealData::Here,
-    };
-    Some(Stale::Outrun { real: link_target(&real), target: link_target(site.file), data })
+    let is_further = other.progress() >= note.progress && other.progress() > history.progress();
+    (is_further && other.is_complete()).then(|| Stale::Outrun {
+        real: link_target(&real),
+        target: link_target(file),
+        from: origin.dir.clone(),
+        to: notes.dir.clone(),
+    })
 }
 
 /// Returns whether two paths lead to one file. Some systems have no ids, and a mount gives a file a second real path.
@@ -209,24 +131,29 @@ fn is_same_file(first: &Path, second: &Path) -> bool {
         || first.canonicalize().is_ok_and(|real| second.canonicalize().is_ok_and(|other| real == other))
 }
 
-/// Returns whether a block above `tip` has a precommit of `key` that `history` lacks.
-fn has_later_precommit(
+/// Returns whether a block above the tip of `history` has a precommit that it lacks, and for which nobody has vouched.
+/// `ledger` must know the epochs of those blocks.
+pub(super) fn lacks_precommit(
     history: &StoredJournal,
-    key: &PublicKey,
-    tip: Height,
-    StoredChain { blocks, ledger, .. }: StoredChain<'_>,
+    blocks: &BlockStore,
+    ledger: &Overlay,
 ) -> Result<bool, StoreError> {
+    let head = history.filled_head()?;
+    let Some(key) = head.history().filter(|it| it.doubt.is_none() && history.vouching().is_none()).map(|it| it.key)
+    else {
+        return Ok(false);
+    };
     let records: Vec<_> = history.records().cloned().collect();
     // If signing is suspended (D-15), ignore precommits in blocks up to the suspension's time. The suspension already
     // assumes that the vote history lacks signatures from that period.
     let excused_ms = history.suspension().map_or(0, |suspension| suspension.after_ms);
     let epoch = |epoch| StoreFile::Ledger.read(|| ledger.epoch(epoch));
-    let mut height = tip.next().max(blocks.first());
+    let mut height = head.tip.next().max(blocks.first());
     while height <= blocks.tip() {
         let missing = || StoreFile::Blocks.corrupt(format!("block {height} or its validators are missing"));
         let block = blocks.block(height)?.ok_or_else(missing)?;
         let header = &block.block.header;
-        let Some(own) = epoch(header.epoch)?.ok_or_else(missing)?.validators.index_of(key) else {
+        let Some(own) = epoch(header.epoch)?.ok_or_else(missing)?.validators.index_of(&key) else {
             // The key is no validator in this epoch, so it signed none of its blocks. Skip the epoch. Otherwise, a node
             // that starts with a new key and an empty vote history would read every block of the chain.
             let Some(next) = epoch(header.epoch.next())? else { break };
@@ -267,30 +194,28 @@ impl fmt::Display for Stale {
         let word = |path: &Path| quoted(&path.to_string_lossy());
         match self {
             Self::InUse(real) => write!(f, "a node runs with the real one, {}", word(real)),
-            Self::Outrun { real, target, data } => {
-                let (real, target) = (word(real), word(target));
+            Self::Outrun { real, target, from, to } => {
+                let is_elsewhere = !is_same_file(from, to);
+                let has_saved = is_elsewhere && rescued::is_waiting(from);
+                let can_run = is_elsewhere && from.join(StoreFile::Blocks.name()).exists();
+                let [real, target, from, to] = [real, target, from, to].map(|path| word(path));
                 write!(f, "the validator has voted on with {real}, so any other history is an old copy. ")?;
                 let bring = format!("Make sure that no node runs with that file, and run `mv {real} {target}`");
-                match data {
-                    RealData::Here => write!(f, "{bring}, or set validator.history_file to it"),
-                    RealData::Saved { from, to } => {
-                        let (from, to) = (word(from), word(to));
-                        write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
-                    }
-                    // This data directory is a copy, so advise bringing the original's blocks along with its vote
-                    // history. With the history alone, the validator could sign in neither place (D-16): the original
-                    // would have no history, and the copy would lack blocks that the history has recorded.
-                    RealData::Original { from, to } => {
-                        let (from, to) = (word(from), word(to));
-                        write!(
-                            f,
-                            "Its blocks are in {from}. Start it there. Or give that place up, and replace the files here: \
-                             run `cp -Rp {from}/. {to}` and `mv {real} {target}`"
-                        )
-                    }
+                if has_saved {
+                    write!(f, "{bring}. Bring the blocks that it has saved with `cp -Rp {from}/*.rescued {to}`")
+                } else if can_run {
+                    // With the history alone, the validator could sign in neither place (D-16): the original would
+                    // have no history, and the copy would lack blocks that the history has recorded.
+                    write!(
+                        f,
+                        "Its blocks are in {from}. Start it there. Or give that place up, and replace the files here: \
+                         run `cp -Rp {from}/. {to}` and `mv {real} {target}`"
+                    )
+                } else {
+                    write!(f, "{bring}, or set validator.history_file to it")
                 }
             }
-            Self::Noted(_) => write!(f, "it is an old copy: it lacks a signature that this node has made. {REMEDY}"),
+            Self::Noted(_) => write!(f, "it is an old copy: it lacks a signature that this key has made. {REMEDY}"),
             Self::Blocks => write!(f, "it is an old copy: the data directory has later blocks. {REMEDY}"),
         }
     }

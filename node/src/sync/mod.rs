@@ -62,16 +62,17 @@ pub use requests::SnapshotRequests;
 
 use crate::view::View;
 use std::sync::atomic::Ordering;
-use timecoin_protocol::wire::RequestKind;
+use timecoin_protocol::wire::Request;
 
-/// Returns whether the engine's requests of a kind are skipped, because catching up brings the
-/// data.
-pub(crate) fn supersedes(view: &View, lag: Lag, kind: RequestKind) -> bool {
-    match kind {
-        RequestKind::Blocks => view.prefers_snapshot.load(Ordering::Relaxed) && lag.is_far_behind,
+/// Returns whether the engine's request is skipped, because catching up brings the data.
+pub(crate) fn supersedes(view: &View, lag: Lag, request: &Request) -> bool {
+    match request {
+        // A validator that listens looks for its own signature in the last block of a peer (D-18).
+        Request::Blocks(range) if range.count == 1 && range.from > view.state.load().height.next() => false,
+        Request::Blocks(_) => view.prefers_snapshot.load(Ordering::Relaxed) && lag.is_far_behind,
         // A node that is behind need not request missing transactions, since they are in the blocks that it will fetch.
         // A validator asks anyway: it needs the transactions of proposals, and peers may lie about being ahead.
-        RequestKind::Transactions => view.validator.is_none() && !lag.is_synced,
+        Request::Transactions(_) => view.validator.is_none() && !lag.is_synced,
         _ => false,
     }
 }

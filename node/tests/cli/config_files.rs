@@ -181,8 +181,6 @@ fn blocks_that_others_need_or_the_node_fetches_are_not_removed() {
     assert!(said.contains("node.keep_epochs: node.archive asks for all blocks"), "{said}");
     for (lines, cause) in [
         ("[node]\nprune = \"5000\"", "node.prune must be a size with a unit"),
-        ("[node]\nprune = \"5GB\"\narchive = true", "node.prune must be empty while node.archive"),
-        ("[node]\nprune = \"5GB\"\nkeep_epochs = 12", "node.prune must be empty unless node.keep_epochs is 0"),
         ("[validator]\nname = \"a\\u001b[2J\"", "validator.name must be one line of at most 64 bytes"),
     ] {
         let said = problems(lines);

@@ -45,6 +45,7 @@ impl<L: Ledger> Engine<L> {
     /// Puts a decided block on the chain and begins the next height.
     pub(super) fn commit(&mut self, (block, delta): Decided, now: Time, turn: &mut Turn) {
         let (_, blocks, mut cx) = self.parts(now, turn);
+        cx.note_deciders(&block.commit);
         blocks.end_height(&block, &delta, &mut cx);
         cx.record(Record::Block(Arc::clone(&block)));
         cx.effect(Effect::Event(Event::Block { block: Arc::clone(&block), delta: Arc::clone(&delta) }));

@@ -1,15 +1,13 @@
 //! The date that block times follow (`SPEC.md` B-12).
 //!
 //! A block that a quorum dated in the future stops the chain until then. So a system's date that
-//! has jumped far ahead of the chain counts only once it has lasted.
+//! has jumped far ahead of the chain counts only once it has lasted: a minute for each week of its lead,
+//! and at least a minute. So the larger the harm of an error, the more time there is to correct it.
 
 use super::api::Time;
+use crate::bounds::{DATE_GRACE_MS, date_patience_ms};
 use crate::genesis::Params;
 use crate::ledger::ChainState;
-
-/// Largest lead of the system's date over the chain that counts at once, and the time after which any date counts,
-/// in milliseconds. A wrong date that is corrected within this time does no harm.
-const DATE_GRACE_MS: u64 = 60_000;
 
 /// The system's date and the chain's, each as an offset from the time of the steps.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,6 +21,8 @@ pub(super) struct Dates {
     lead_ms_max: u64,
     /// The date of the last block, or of the genesis, in milliseconds since 1970 UTC.
     block_ms: u64,
+    /// Whether any lead counts after a minute, and the date at the start counts at once before block 1.
+    pub is_relaxed: bool,
 }
 
 impl Dates {
@@ -34,8 +34,8 @@ impl Dates {
     pub fn start(&mut self, state: &ChainState, now: Time) {
         self.jumped_at = now;
         self.note_block(state, now);
-        if state.height.0 == 0 {
-            // A network may be launched long after the date of its genesis, or wait for that date.
+        // The genesis counts as block 0, unless its date is still to come.
+        if state.height.0 == 0 && (self.is_relaxed || self.system_offset_ms < self.chain_offset_ms) {
             self.chain_offset_ms = self.system_offset_ms;
         }
     }
@@ -59,16 +59,22 @@ impl Dates {
         now.millis().saturating_add_signed(self.system_offset_ms)
     }
 
+    /// Returns the time from which the system's date counts, however far it leads.
+    fn lasted_at(&self) -> Time {
+        let lead_ms = if self.is_relaxed { 0 } else { self.system_offset_ms.saturating_sub(self.chain_offset_ms) };
+        self.jumped_at.plus_ms(date_patience_ms(u64::try_from(lead_ms).unwrap_or_default()))
+    }
+
     /// Returns the time at which the date for blocks reaches `date_ms`. It may be in the past.
     pub fn time_of(&self, date_ms: u64, now: Time) -> Time {
         let by = |offset_ms| Time(0).plus_ms(date_ms.saturating_sub_signed(offset_ms));
-        let once_lasted = by(self.system_offset_ms).max(self.jumped_at.plus_ms(DATE_GRACE_MS));
+        let once_lasted = by(self.system_offset_ms).max(self.lasted_at());
         by(self.offset_ms(now)).min(once_lasted)
     }
 
     /// Returns the date for blocks minus `now`, in milliseconds.
     pub fn offset_ms(&self, now: Time) -> i64 {
-        let has_lasted = now >= self.jumped_at.plus_ms(DATE_GRACE_MS);
+        let has_lasted = now >= self.lasted_at();
         // A date that was behind at the start may be corrected up to that of the genesis.
         let chain_ms = now.millis().saturating_add_signed(self.chain_offset_ms).max(self.block_ms);
         let is_near = self.system_ms(now) <= chain_ms.saturating_add(self.lead_ms_max);

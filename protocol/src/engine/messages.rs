@@ -22,6 +22,11 @@ const STATUS_INTERVAL_MS: u64 = 500;
 /// Shorter status interval, in milliseconds. Used after round 0, to spread proofs of lock,
 /// and while fetching blocks, to find all peers that have them.
 const STATUS_INTERVAL_BUSY_MS: u64 = 200;
+/// Status interval of a validator that listens, in milliseconds. It must come round to all its peers (D-18).
+const STATUS_INTERVAL_LISTENING_MS: u64 = 100;
+/// Number of unanswered status requests from which fetching blocks no longer shortens the interval. The line is then
+/// long, and each packet that it loses holds up the blocks behind it for a round trip.
+const STATUSES_UNANSWERED_MAX: usize = 4;
 
 impl<L: Ledger> Engine<L> {
     /// Handles gossiped votes.
@@ -48,6 +53,7 @@ impl<L: Ledger> Engine<L> {
     ) {
         let Some((purpose, asked_at)) = self.peers.take(id) else { return };
         if let Response::Status(status) = &*response {
+            self.parts(now, turn).2.request_last_block(peer, status.tip);
             let voter = if let Purpose::VotesOf(voter) = purpose { Some(voter) } else { None };
             let (gap, payments, mut cx) = self.gap_parts(now, turn);
             gap.on_status((id, peer), voter, status, payments, &mut cx);
@@ -62,6 +68,9 @@ impl<L: Ledger> Engine<L> {
                 batches.into_iter().for_each(|batch| payments.on_vote_batch(Some(peer), batch, &mut cx));
             }
             (Purpose::Blocks(request), Response::Blocks(given)) => cx.on_given_blocks(id, peer, request, given),
+            (Purpose::LastBlock(_), Response::Blocks(given)) => {
+                given.iter().take(1).for_each(|it| cx.on_last_block(it))
+            }
             (Purpose::Status | Purpose::VotesOf(_), Response::Status(status)) => {
                 cx.compare_tip(peer, status.tip, status.hash);
                 if status.tip == cx.chain.state.height && cx.signer.awaited().is_none() {
@@ -124,8 +133,15 @@ impl<L: Ledger> Engine<L> {
         if now < self.next_status {
             return;
         }
-        let is_calm = self.blocks.round().0 == 0 && !self.peers.is_catching_up();
-        self.next_status = now.plus_ms(if is_calm { STATUS_INTERVAL_MS } else { STATUS_INTERVAL_BUSY_MS });
+        let seeks_sources =
+            self.peers.is_catching_up() && self.peers.unanswered(&Purpose::Status) < STATUSES_UNANSWERED_MAX;
+        let is_calm = self.blocks.round().0 == 0 && !seeks_sources;
+        let interval_ms = match is_calm {
+            _ if self.parts(now, turn).2.is_listening() => STATUS_INTERVAL_LISTENING_MS,
+            true => STATUS_INTERVAL_MS,
+            false => STATUS_INTERVAL_BUSY_MS,
+        };
+        self.next_status = now.plus_ms(interval_ms);
         let (_, blocks, mut cx) = self.parts(now, turn);
         let request = Request::Status(blocks.status_request(&cx));
         cx.request(Purpose::Status, Destination::Any, request);
@@ -190,7 +206,7 @@ fn on_unanswered(id: RequestId, purpose: &Purpose, payments: &mut Payments, cx: 
         Purpose::Poll => payments.on_poll_answer(id, None, cx),
         Purpose::Blocks(_) => cx.on_no_blocks(id),
         Purpose::OwnSignatures(validator) => cx.signer.ask_again(*validator, cx.now),
-        Purpose::Certificates | Purpose::Bodies(_) | Purpose::Status | Purpose::VotesOf(_) => {}
+        Purpose::Certificates | Purpose::Bodies(_) | Purpose::Status | Purpose::VotesOf(_) | Purpose::LastBlock(_) => {}
     }
 }
 

@@ -261,11 +261,17 @@ impl<L: Ledger> Engine<L> {
     }
 
     /// Sets the date to `offset_ms` after the time of the steps, because the system's date was set
-    /// or the machine slept. Block times follow the date, a large forward jump only after a
-    /// minute (B-12); timeouts do not.
+    /// or the machine slept. Block times follow the date, a large forward jump only once it has
+    /// lasted (B-12); timeouts do not.
     pub fn set_date_offset(&mut self, now: Time, offset_ms: i64) {
         self.chain.dates.set_system_offset(offset_ms, now);
         self.blocks.schedule_start(&self.chain, now);
+    }
+
+    /// Lets a late launch have the date of the start, and any later date count after a minute (B-12). A wrong date
+    /// then halts the chain more easily. Call it before [`start`](Self::start).
+    pub fn relax_dates(&mut self) {
+        self.chain.dates.is_relaxed = true;
     }
 
     /// Notes that more of the answer to a request has arrived, which restarts its timeout (N-22).

@@ -61,13 +61,28 @@ fn a_small_jump_counts_at_once_b_12() {
     assert!(lead_ms(&mut node) > 48_000);
 }
 
-/// The machine slept for a year.
+/// Regression test: 70 s of a date that was a year ahead stopped the chain for a year.
 #[test]
-fn a_date_far_ahead_counts_after_a_minute_b_12() {
-    let mut node = proposer();
-    set_date(&mut node, YEAR_MS.cast_signed());
-    node.now = node.now.plus_ms(60_000);
-    assert!(lead_ms(&mut node) > YEAR_MS - 2_000);
+fn a_date_far_ahead_counts_after_a_minute_for_each_week_b_12() {
+    for (ahead_ms, minutes) in [(3_600_000, 1), (YEAR_MS / 52, 1), (YEAR_MS / 12, 4), (YEAR_MS, 52)] {
+        for (lasted_ms, counts) in [(minutes * 60_000 - 2_000, false), (minutes * 60_000, true)] {
+            let mut node = proposer();
+            set_date(&mut node, ahead_ms.cast_signed());
+            node.now = node.now.plus_ms(lasted_ms);
+            assert_eq!(lead_ms(&mut node) > ahead_ms - 2_000, counts, "{ahead_ms} ms ahead for {lasted_ms} ms");
+        }
+    }
+}
+
+/// Regression test: a network whose validators booted with a wrong date stopped at its first block.
+#[test]
+fn the_genesis_counts_as_the_last_block_b_12() {
+    let mut node = node_that(|me| turn(1) == me);
+    node.journal.clear();
+    node.now = node.now.plus_ms(3_600_000);
+    node.restart();
+    let proposal = proposals_of(&node.pass_ms(1_100)).remove(0);
+    assert!(proposal.block.header.time_ms < genesis().time_ms + 2_000);
 }
 
 /// The clock of this node was behind those of the others.

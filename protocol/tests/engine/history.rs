@@ -198,7 +198,7 @@ fn a_history_newer_than_the_blocks_disables_signing_to_the_end_of_its_last_epoch
     short_epochs();
     let mut node = Node::new(ME);
     let mut said =
-        node.restart_with(Past { doubt: Some(Cause::NewerThanBlocks), voted: Some(Epoch(1)), asks_quorum: true });
+        node.restart_with(Past { doubt: Some(Cause::NewerThanBlocks), voted: Some(Epoch(1)), ..recovering() });
     assert_eq!(suspension(&node), Suspension { cause: Cause::NewerThanBlocks, after_epoch: Epoch(1), after_ms: 0 });
     // Its earlier votes are expected, since the history covers them.
     said.extend(hear(&mut node, Vote::Finality(own_batch(Epoch(1), Txid([9; 32])))));

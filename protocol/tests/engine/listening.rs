@@ -1,4 +1,4 @@
-//! Tests of the time for which a validator listens on a stale chain (`SPEC.md` D-18).
+//! Tests of the time for which a validator listens after its start (`SPEC.md` D-18).
 
 use crate::engine::history::{ME, decide_by_others, empty_status, recovering, signed, suspension};
 use crate::engine::lost_blocks::{blocks_of, fetch};
@@ -9,9 +9,11 @@ use proptest::test_runner::RngSeed;
 use std::sync::Arc;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::CommittedBlock;
-use timecoin_protocol::engine::{Cause, Effect, Signing};
+use timecoin_protocol::bounds::LISTENING_MS;
+use timecoin_protocol::engine::{Cause, Effect, Input, Past, PeerTag, Signing};
+use timecoin_protocol::keys::Verified;
 use timecoin_protocol::validator::{Epoch, Height};
-use timecoin_protocol::wire::{Request, StatusResponse};
+use timecoin_protocol::wire::{Request, Response, StatusResponse};
 
 /// Answers the recovery requests in `effects` as validators would that were restored to the same block.
 fn confirm(node: &mut Node, effects: &[Effect]) -> Vec<Effect> {
@@ -21,9 +23,9 @@ fn confirm(node: &mut Node, effects: &[Effect]) -> Vec<Effect> {
 }
 
 /// Restarts `node` when its last block is `age_ms` old, and lets a quorum answer.
-fn restart_at(node: &mut Node, age_ms: u64) {
+fn restart_at(node: &mut Node, age_ms: u64, is_quick_restart: bool) {
     node.now = node.now.plus_ms(node.engine.chain_state().time_ms + age_ms - node.now.millis());
-    let said = node.restart_with(recovering());
+    let said = node.restart_with(Past { is_quick_restart, ..recovering() });
     confirm(node, &said);
 }
 
@@ -31,7 +33,7 @@ fn restart_at(node: &mut Node, age_ms: u64) {
 fn behind(age_ms: u64, signers: &[usize]) -> (Node, Arc<CommittedBlock>) {
     KIND.set(NetworkKind::Testnet);
     let mut ahead = Node::new(ME);
-    restart_at(&mut ahead, age_ms);
+    restart_at(&mut ahead, age_ms, false);
     decide_by_others(&mut ahead, &[]);
     let mut block = Arc::unwrap_or_clone(blocks_of(&ahead).remove(0));
     block.commit = commit_in(Epoch(0), Height(1), block.commit.round.0, block.commit.block, signers);
@@ -42,18 +44,19 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(18), ..ProptestConfig::default() })]
 
     #[test]
-    fn only_a_stale_chain_delays_signing_and_no_claim_changes_the_wait_d_18(
+    fn only_the_machines_note_spares_the_wait_and_no_date_or_claim_changes_it_d_18(
         kind in prop::sample::select(vec![NetworkKind::Mainnet, NetworkKind::Testnet, NetworkKind::Devnet]),
         age_ms in prop_oneof![Just(60_000_u64), Just(60_001), 2_000_u64..60_000, 60_000_u64..10_000_000],
+        is_quick_restart: bool,
         claims in prop::collection::vec(0_u64..4, 1..20),
     ) {
         KIND.set(kind);
         let mut node = Node::new(ME);
         decide_by_others(&mut node, &[]);
-        restart_at(&mut node, age_ms);
-        if age_ms > 60_000 && kind != NetworkKind::Devnet {
+        restart_at(&mut node, age_ms, is_quick_restart);
+        if !is_quick_restart && kind != NetworkKind::Devnet {
             let status = StatusResponse { hash: node.engine.chain_state().hash, ..empty_status() };
-            for claim in claims.iter().cycle().take(99) {
+            for claim in claims.iter().cycle().take(LISTENING_MS as usize / 100 - 1) {
                 let said = node.pass_ms(100);
                 prop_assert_eq!(signed(&said), 0);
                 let is_recovering = matches!(node.engine.signing(), Signing::Recovering { .. });
@@ -72,23 +75,60 @@ proptest! {
 #[test]
 fn a_followers_block_with_an_unknown_precommit_disables_a_restored_quorum_d_17_d_18() {
     let (mut node, block) = behind(2_000, &[ME, 1, 2]);
-    restart_at(&mut node, 100_000);
-    let mut said = node.pass_ms(9_000);
+    restart_at(&mut node, 100_000, false);
+    let mut said = node.pass_ms(LISTENING_MS - 1_000);
     said.extend(fetch(&mut node, &[block]));
     said.extend(node.pass_ms(20_000));
     assert_eq!((signed(&said), suspension(&node).cause), (0, Cause::OwnSignature));
 }
 
 #[test]
-fn a_later_block_of_others_is_no_evidence_and_a_recent_one_ends_the_wait_d_18() {
-    for (decided_ms, left_ms) in [(2_000, 9_000), (90_000, 0)] {
+fn a_block_that_others_have_decided_ends_the_wait_whatever_its_date_d_18() {
+    for decided_ms in [2_000, 90_000] {
         let (mut node, block) = behind(decided_ms, &[1, 2, 3]);
-        restart_at(&mut node, 100_000);
-        fetch(&mut node, &[block]);
+        restart_at(&mut node, 100_000, false);
         node.pass_ms(500);
-        assert_eq!(node.engine.signing() == Signing::Enabled, left_ms == 0);
-        node.pass_ms(left_ms);
+        assert_ne!(node.engine.signing(), Signing::Enabled);
+        fetch(&mut node, &[block]);
         assert_eq!(node.engine.signing(), Signing::Enabled);
+    }
+}
+
+/// Regression test: only the next block counted, which a follower lacks if it has joined from a snapshot.
+#[test]
+fn a_peers_last_block_disables_signing_only_if_our_key_has_signed_it_d_17_d_18() {
+    let (epoch, tip) = (Epoch(7), Height(7_500));
+    for (signers, is_forged) in [([ME, 1, 2], false), ([ME, 1, 2], true), ([1, 2, 3], false)] {
+        let (mut node, block) = behind(2_000, &signers);
+        let mut block = Arc::unwrap_or_clone(block);
+        (block.block.header.epoch, block.block.header.height) = (epoch, tip);
+        block.commit = commit_in(epoch, tip, 0, block.commit.block, &signers);
+        // In that epoch, our key may have any place.
+        block.commit.signatures.iter_mut().for_each(|entry| entry.validator += 9);
+        block.commit.round.0 += u32::from(is_forged);
+        restart_at(&mut node, 100_000, false);
+
+        let mut open = requests(&node.pass_ms(500));
+        while let Some((id, request)) = open.pop() {
+            let response = match request {
+                Request::Status(_) => Response::Status(StatusResponse { tip, ..empty_status() }),
+                Request::Blocks(asked) if asked.from == tip => Response::Blocks(vec![Arc::new(block.clone())]),
+                _ => continue,
+            };
+            open.extend(requests(&node.turn(vec![Input::Answered(
+                id,
+                PeerTag(9),
+                Verified::assume_verified(response),
+            )])));
+        }
+        node.pass_ms(LISTENING_MS - 1_000);
+        assert_ne!(node.engine.signing(), Signing::Enabled);
+        node.pass_ms(1_000);
+        if signers.contains(&ME) && !is_forged {
+            assert_eq!((suspension(&node).cause, suspension(&node).after_epoch), (Cause::OwnSignature, epoch));
+        } else {
+            assert_eq!(node.engine.signing(), Signing::Enabled);
+        }
     }
 }
 
@@ -103,7 +143,7 @@ fn a_validator_that_lost_its_blocks_listens_once_it_has_them_again_d_16_d_18() {
     node.pass_ms(100_000);
     let said = fetch(&mut node, &blocks);
     confirm(&mut node, &said);
-    assert_eq!(signed(&node.pass_ms(9_900)), 0);
+    assert_eq!(signed(&node.pass_ms(LISTENING_MS - 100)), 0);
     assert!(matches!(node.engine.signing(), Signing::Recovering { .. }));
     node.pass_ms(100);
     assert_eq!(node.engine.signing(), Signing::Enabled);

@@ -184,7 +184,7 @@ impl Node {
 
     /// Restarts with the journal but without its blocks. Returns the records that are set aside.
     pub fn restart_without_blocks(&mut self) -> Vec<Record> {
-        let past = Past { doubt: Some(Cause::NewerThanBlocks), voted: None, asks_quorum: true };
+        let past = Past { doubt: Some(Cause::NewerThanBlocks), asks_quorum: true, ..Past::default() };
         let fresh = network().engine(&keys()[self.me], self.tuning.clone(), past);
         self.host.restart_without_blocks(fresh).unwrap();
         self.engine.live_records()

@@ -179,6 +179,12 @@ fn catch_up(line: &Line, chance: &mut Chance) -> Result<Option<String>, TurnErro
 mod tests {
     use super::*;
 
+    /// Regression test: lost packets of five status requests a second held up the blocks.
+    #[test]
+    fn a_newcomer_becomes_level_over_a_long_line_with_heavy_loss_n_22() {
+        run(9_600_058).unwrap();
+    }
+
     /// Regression test: an answer that took over a second halved the next request, down to one block.
     #[test]
     fn a_newcomer_becomes_level_over_a_round_trip_of_more_than_a_second_n_22() {

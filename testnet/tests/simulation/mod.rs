@@ -400,6 +400,16 @@ fn absent_validators_slow_blocks_by_at_most_a_fifth_more_r_17() {
     run(&scenario).unwrap();
 }
 
+/// Regression tests. In the first seed, a quorum boots with a wrong date before block 1 (B-12). In the second, a full
+/// disk delays the creation of a node's files.
+#[test]
+fn accidents_at_a_first_start_halt_no_chain_and_damage_no_file() {
+    let _permit = heavy();
+    for seed in [2_620, 9_600_006] {
+        run_with_sets(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None).unwrap();
+    }
+}
+
 /// This seed spent change thirteen times in a row, and the last payment was dust.
 #[test]
 fn the_workload_has_no_invalid_payment() {

@@ -111,6 +111,9 @@ spec:
             {{- if $isPublic }}
             {{- $_ := set $settings "TIMED_RPC__PUBLIC_LISTEN" "0.0.0.0:24104" }}
             {{- end }}
+            {{- if and $values.archive (not $isValidator) }}
+            {{- $_ := set $settings "TIMED_NODE__ARCHIVE" true }}
+            {{- end }}
             {{- range $name := list "TIMED_RPC__ALLOWED_HOSTS" "TIMED_WEB__ALLOWED_HOSTS" }}
             {{- $own := regexFindAll `[^\[\]"', \n]+` (get $settings $name | default "" | toString) -1 }}
             {{- $_ := set $settings $name (concat $hosts $own | join ",") }}
@@ -155,7 +158,7 @@ spec:
         - {name: network, configMap: {name: {{ .root.Release.Name }}-genesis}}
         {{- if $isValidator }}
         - {name: history, persistentVolumeClaim: {claimName: history-{{ .name }}}}
-        # A validator that stops for lost files notes its last signature here, which exposes a restored vote history.
+        # A validator notes its last signature here, which exposes a restored vote history.
         # No restore of a claim reaches the note. It outlasts a restart of the container, but not the pod.
         - {name: cache, emptyDir: {sizeLimit: 1Mi}}
         - name: keys

@@ -55,8 +55,6 @@ impl RunningNetwork {
             let bootstrap = network.nodes.first().map(|first| first.addresses.clone()).unwrap_or_default();
             let directory = node_directory(home, index + 1);
             KnownPeers::new(&directory.join("data")).forget();
-            // A copy of a whole devnet, such as a test's fixture, never meets its original.
-            crate::store::forget_origin(&directory.join("data"));
             let started = match options(&directory, &genesis, keys, bootstrap) {
                 Ok(options) => Box::pin(start_node(&options, servers, index, preferred)).await.map_err(Failure::from),
                 Err(failure) => Err(failure),

@@ -170,7 +170,7 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let genesis = read_genesis(&config.genesis)?;
     let MaintenanceReport { sound, faults } =
         maintenance.verify(&genesis, arguments.signatures, &|text| output.detail(text));
-    let is_stale = role::warn_if_stale(&config, &genesis, output);
+    let is_stale = role::warn_if_stale(&config, output);
     let parts = [SEGMENT_FOLDER, StoreFile::Blocks.name()].map(|name| config.data_dir.join(name));
     parts.iter().filter_map(|part| link_note(part)).for_each(|note| output.note(&note));
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
@@ -208,7 +208,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
     );
     let faults = if arguments.delete_blocks {
         // The blocks may be the only proof that the history is stale.
-        role::stale_history(&config, &genesis).map_or(Ok(()), Err)?;
+        role::stale_history(&config).map_or(Ok(()), Err)?;
         maintenance.verify(&genesis, false, &progress).faults
     } else {
         let repair = maintenance.repair_blocks(&genesis, &progress)?;
@@ -232,7 +232,7 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
             .inspect_err(|_| saved_text(&maintenance).iter().for_each(|text| output.note(text)))?;
         done.push(text);
     }
-    let is_stale = role::warn_if_stale(&config, &genesis, output);
+    let is_stale = role::warn_if_stale(&config, output);
     let saved: Vec<_> = maintenance.saved_files().iter().map(|file| file.display().to_string()).collect();
     let value =
         json!({"event": "repaired", "done": done, "to_fetch": to_fetch, "saved": saved, "faults": texts(&left)});

@@ -18,6 +18,7 @@ use crate::config::{
 use crate::exit::Exit;
 use crate::node::StartError;
 use crate::node::keypair;
+use crate::store::is_unused;
 use crate::wallet::Phrase;
 use clap::{ArgGroup, Args};
 use libp2p::Multiaddr;
@@ -35,6 +36,8 @@ use timecoin_protocol::ledger::genesis_state;
 pub(super) const VALIDATORS: u8 = 4;
 /// Default block interval of a new network, in milliseconds.
 const BLOCK_TIME_MS: u64 = 1_000;
+/// Default room for the blocks of one node. Without a limit, validators with equal disks would fill them together.
+const PRUNE: &str = "5GB";
 /// Maximum number of bootstrap nodes in a new network.
 const BOOTSTRAP_MAX: usize = 8;
 
@@ -70,7 +73,7 @@ pub struct InitArgs {
     /// Refuse any network but the one with this hash. Fetching a mainnet requires it.
     #[arg(long, value_name = "HASH", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = genesis_hash)]
     genesis_hash: Option<GenesisHash>,
-    /// Keep as many blocks as fit into this size, such as 5GB, but never fewer than 12 epochs.
+    /// Keep as many blocks as fit into this size, but never fewer than 12 epochs [default: 5GB].
     #[arg(long, value_name = "SIZE", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = size)]
     prune: Option<String>,
     /// Fetch and keep all blocks, instead of starting from a snapshot.
@@ -139,10 +142,14 @@ impl InitArgs {
         let is_created = is_resumed || !config.exists() || unwritten.is_some();
         let write_network =
             |directory: &Path| unwritten.map_or(Ok(()), |it| write_genesis(&genesis_file(directory), it));
+        let mut prune = None;
         if config.exists() {
             self.check_history_flags(&config)?;
             write_network(directory)?;
         } else {
+            // Blocks that are there already may be those of an archive that has lost its configuration.
+            let is_default = !self.archive && is_unused(&directory.join("data"));
+            prune = self.prune.clone().or_else(|| is_default.then(|| PRUNE.to_owned()));
             // A genesis file that is there already stays as it is.
             let bootstrap = if unwritten.is_some() { Vec::new() } else { self.bootstrap.concat() };
             new_directory::create(directory, |directory| {
@@ -154,7 +161,7 @@ impl InitArgs {
                         listen_ip: Ipv4Addr::UNSPECIFIED,
                         port: self.base_port(),
                         bootstrap,
-                        prune: self.prune.clone(),
+                        prune: prune.clone(),
                         is_archive: self.archive,
                     },
                 )
@@ -167,7 +174,7 @@ impl InitArgs {
             ));
         }
         let trust = fetched.map(|fetched| fetched.trust(self.genesis_hash.is_some()));
-        NewNode { config, keys: NodeKeys::read(directory)?, is_created, network, trust }.report(output)?;
+        NewNode { config, keys: NodeKeys::read(directory)?, is_created, network, trust, prune }.report(output)?;
         Ok(Exit::Ok)
     }
 
@@ -296,6 +303,8 @@ struct NewNode {
     network: Option<Description>,
     /// A sentence about the peers that the network was fetched from.
     trust: Option<String>,
+    /// The limit on blocks in a configuration that was just written.
+    prune: Option<String>,
 }
 
 impl NewNode {
@@ -324,6 +333,11 @@ impl NewNode {
             lines.extend(self.trust.clone());
             if self.trust.is_some() && genesis.is_some_and(|genesis| genesis.network == NetworkKind::Mainnet) {
                 lines.push("Peers send no checkpoints; add a recent one to network.checkpoints (CHECKPOINTS.md).".to_owned());
+            }
+            if let Some(size) = &self.prune {
+                lines.push(format!(
+                    "The node prunes its oldest blocks beyond {size}. To keep all, set archive = true before its first start."
+                ));
             }
             lines.push("The node follows the network, and votes once money is bonded for its validator key.".to_owned());
             lines.push(format!("Start it with: {}", start_command(&self.config)));

@@ -27,9 +27,11 @@ pub fn write_config(directory: &Path, plan: &NodePlan) -> Result<(), Failure> {
 
 fn config_text(plan: &NodePlan) -> String {
     let NodePlan { listen_ip, port, bootstrap, prune, is_archive } = plan;
-    // Earlier releases refuse a file with `prune`, so it is written only on request.
     let history = match prune {
-        Some(size) => format!("prune = {}\n", toml::Value::from(size.as_str())),
+        Some(size) => format!(
+            "# The oldest blocks are removed beyond this size. `archive = true` keeps all instead.\nprune = {}\n",
+            toml::Value::from(size.as_str())
+        ),
         None if *is_archive => "archive = true\n".to_owned(),
         None => String::new(),
     };

@@ -10,18 +10,31 @@ use crate::cli::output::Output;
 use crate::config::{Effective, NodeConfig, Origin, read_genesis};
 use crate::platform::anchored;
 use crate::store::{
-    self, Candidate, HistoryHead, LOCK_FILE, Role, Stale, StoreError, StoreFile, confirm_last_block, current_history,
+    self, Candidate, HistoryHead, LOCK_FILE, Notes, Stale, StoreError, StoreFile, confirm_last_block, current_history,
     peek_history,
 };
-use crate::wallet::replace_private;
+use crate::wallet::{read_key, replace_private};
+use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
+use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::transaction::Lock;
 
+/// File in the data directory that describes the last start of `timed`.
+const ROLE_FILE: &str = "role.json";
+
+/// The paths of a node at its last start.
+#[derive(PartialEq, Serialize, Deserialize)]
+struct Role {
+    dir: PathBuf,
+    /// The vote history, if the node had a validator key.
+    history: Option<PathBuf>,
+}
+
 /// Returns the role of the node in `dir` at its last start. A copy in another place has no role yet.
 fn own_role(dir: &Path) -> Option<Role> {
-    let role = Role::at_last_start(dir)?;
+    let role: Role = serde_json::from_slice(&std::fs::read(dir.join(ROLE_FILE)).ok()?).ok()?;
     // A node that is moved while it runs creates its old directory again, but only for the data that it saves.
     let was_moved = !role.dir.join(LOCK_FILE).exists() && role.history.as_ref().is_some_and(|history| history.exists());
     (was_moved || role.dir == dir.canonicalize().ok()?).then_some(role)
@@ -68,9 +81,12 @@ pub(super) fn check(effective: &Effective, config: &NodeConfig, genesis: &Genesi
 
 /// Returns the proof that a start would find `candidate` stale, if it would (D-33).
 pub(super) fn staleness(config: &NodeConfig, candidate: Candidate<'_>) -> Option<Stale> {
-    let path = configured_history(config)?;
-    let params = || Some(read_genesis(&config.genesis).ok()?.params);
-    store::staleness(candidate, &path, &config.data_dir, network_of(config)?, params)
+    let key = read_key(config.validator_key_file.as_ref()?).ok()?.public();
+    let genesis = read_genesis(&config.genesis).ok();
+    // Without a readable genesis file, the network may be of any kind.
+    let directories = Notes::directories(genesis.as_ref().map_or(NetworkKind::Mainnet, |it| it.network));
+    let notes = Notes::of(key, network_of(config)?, &config.data_dir, &directories);
+    store::staleness(candidate, &configured_history(config)?, &notes, genesis.map(|it| it.params))
 }
 
 /// Returns the network of a validator. Its history may be all that is left of a broken disk.
@@ -79,18 +95,14 @@ pub(super) fn network_of(config: &NodeConfig) -> Option<GenesisHash> {
     bound.or_else(|| Some(read_genesis(&config.genesis).ok()?.hash()))
 }
 
-/// Returns the refusal of the configured history if that is stale, except for a new key beside data that was restored
-/// from a backup. That key has no other history to look for.
-pub(super) fn stale_history(config: &NodeConfig, genesis: &Genesis) -> Option<StoreError> {
-    let path = current_history(&configured_history(config)?);
-    let stale = staleness(config, Candidate::Present)?;
-    let is_new = own_role(&config.data_dir).is_none() && peek_history(&path).is_some_and(|it| !counts(&it, genesis));
-    (stale.names_real() || !is_new).then(|| stale.refusal(&path))
+/// Returns the refusal of the configured history if that is stale.
+pub(super) fn stale_history(config: &NodeConfig) -> Option<StoreError> {
+    Some(staleness(config, Candidate::Present)?.refusal(&current_history(&configured_history(config)?)))
 }
 
 /// Warns of a [`stale_history`], and returns whether there is one.
-pub(super) fn warn_if_stale(config: &NodeConfig, genesis: &Genesis, output: Output) -> bool {
-    stale_history(config, genesis).inspect(|refusal| output.warn(&refusal.to_string())).is_some()
+pub(super) fn warn_if_stale(config: &NodeConfig, output: Output) -> bool {
+    stale_history(config).inspect(|refusal| output.warn(&refusal.to_string())).is_some()
 }
 
 /// Fails if the real vote history is known and is not `candidate`. Otherwise returns whether that is stale.
@@ -123,7 +135,7 @@ pub(super) fn record(config: &NodeConfig) -> Result<(), Box<dyn std::error::Erro
     let history = configured_history(config);
     let role = Role { dir: config.data_dir.canonicalize()?, history: history.as_deref().map(anchored) };
     if own_role(&role.dir).as_ref() != Some(&role) {
-        replace_private(&role.dir.join(Role::FILE), &serde_json::to_vec(&role)?)?;
+        replace_private(&role.dir.join(ROLE_FILE), &serde_json::to_vec(&role)?)?;
     }
     Ok(())
 }

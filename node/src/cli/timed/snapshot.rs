@@ -60,7 +60,7 @@ impl SnapshotCommand {
                 let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
                 let summary = export_snapshot(&config.data_dir, &network.genesis, file)?;
-                role::warn_if_stale(&config, &network.genesis, output);
+                role::warn_if_stale(&config, output);
                 (
                     "exported",
                     summary,
@@ -71,7 +71,7 @@ impl SnapshotCommand {
                 let config = files.read()?;
                 let network = GenesisFile::read(&config.genesis)?;
                 role::require_real(&config, Candidate::Present)?;
-                role::warn_if_stale(&config, &network.genesis, output);
+                role::warn_if_stale(&config, output);
                 let now_ms = Clock::start().now().millis();
                 let checkpoints = [config.checkpoints, network.checkpoints].concat();
                 let trust = Trust { block: *block, checkpoints: &checkpoints, known: None, now_ms };

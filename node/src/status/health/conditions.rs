@@ -56,6 +56,7 @@ pub(super) const CONDITIONS: &[Condition] = &[
     // The overview shows quorum and margin in a section of their own.
     row("quorum", |it| Some(it.facts().quorum()), &[ChainInfo]),
     Condition { lead: "Its clock is", ..row("clock", |it| Some(it.facts().clock()), &[ChainInfo, Overview, Status]) },
+    row("date", |it| it.facts().date(it.view.genesis.network), &[ChainInfo, Overview, Status, Log]),
     row("margin", |it| margin::check(it.view), &[Status]),
     row("launch", |it| role::launch(it.view), &[ChainInfo, Overview]),
     row("rules", |it| role::rules(it.view), &[ChainInfo, Overview, Status]),

@@ -9,7 +9,8 @@ use crate::status::sync_state::{SyncState, losing_ground, trend};
 use crate::view::{GapCause, TipAge, View};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use timecoin_protocol::bounds::tip_age_ms_max;
+use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::bounds::{DATE_GRACE_MS, date_patience_ms, tip_age_ms_max};
 
 /// The inputs of the checks, separated so that they can be tested without a node.
 #[derive(Clone, Debug)]
@@ -111,6 +112,21 @@ impl Facts {
             Some(text) => Check::degraded(text),
             None => Check::new(true, "agrees with those of the validators"),
         }
+    }
+
+    /// Explains new blocks with dates so far back that validators wait for over a minute before they leap (B-12).
+    pub(super) fn date(&self, kind: NetworkKind) -> Option<Check> {
+        let lead_ms = self.now_ms.saturating_sub(self.tip_ms);
+        let patience_ms = date_patience_ms(lead_ms);
+        let is_new = self.tip_age.max_ms.is_some_and(|max_ms| max_ms <= tip_age_ms_max(self.interval_ms));
+        (kind != NetworkKind::Devnet && is_new && self.height > 0 && patience_ms > DATE_GRACE_MS).then(|| {
+            Check::degraded(format!(
+                "this machine's date is {} weeks ahead of the new blocks. Validators date blocks by such a clock once \
+                 they have run with it for {}, which cannot be undone. If it is wrong, correct it before; otherwise wait",
+                patience_ms / DATE_GRACE_MS,
+                clock::span_text(patience_ms)
+            ))
+        })
     }
 
     pub(super) fn sync(&self) -> Check {

@@ -45,7 +45,7 @@ impl Written {
 pub struct Signer {
     /// `None` for a node that only follows.
     pub key: Option<PublicKey>,
-    /// The lowest tip of a journal that fitted the blocks at the first start with this key.
+    /// The tip at the first start with this key. It is a part of the format, and is not read.
     pub since: Height,
 }
 

@@ -182,6 +182,11 @@ impl LogFile {
         Ok((file, contents))
     }
 
+    /// Returns a number that all copies of this log share until it is replaced.
+    pub(super) fn id(&self) -> Option<u64> {
+        Some(u64::from_le_bytes(*blake3::hash(&self.head?.key).as_bytes().first_chunk()?))
+    }
+
     /// Returns the number of the last entry. Numbering continues when the log is replaced.
     pub(in crate::store) const fn last_number(&self) -> u64 {
         self.next_number.saturating_sub(1)

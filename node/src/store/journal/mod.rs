@@ -2,8 +2,8 @@
 
 pub(super) mod history;
 pub(super) mod history_files;
-pub(super) mod last_signed;
 mod log_file;
+pub(super) mod notes;
 pub(super) mod open_history;
 pub(super) mod replay;
 pub(super) mod retirement;
@@ -16,8 +16,8 @@ use crate::store::database::schema::JOURNAL_VERSION_GROUPS;
 use crate::store::directory::DirectoryLock;
 use crate::store::{StoreError, StoreFile, SyncTimes};
 use history::{HistoryHead, is_own_vote};
-use last_signed::LastSigned;
 use log_file::{Content, Entry, LogFile};
+use notes::{OpenNotes, Progress};
 use open_history::OpenHistory;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
@@ -74,30 +74,13 @@ pub(super) enum Owner {
     Validator(HistoryHead),
 }
 
-/// The command that last wrote a vote history, until a node has opened it (D-19). Such a history
-/// may be behind the blocks that it meets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Provenance {
-    /// `timed history import`.
-    Imported,
-    /// `timed history create`.
-    Vouched,
-}
+/// The mark of a vote history for which the operator has vouched, until a node has opened it (D-19). It has a text in
+/// place of a hash. Height 0 has no prevotes, so the engine ignores it.
+const VOUCHED: Record =
+    Record::Prevotes(Height(0), Round(0), BlockHash(*b"timecoin history: was vouched   "), Vec::new());
 
-impl Provenance {
-    /// Returns its record, with a text in place of a hash. Height 0 has no prevotes, so no release acts on it.
-    const fn record(self) -> Record {
-        let text = match self {
-            Self::Imported => b"timecoin history: was imported  ",
-            Self::Vouched => b"timecoin history: was vouched   ",
-        };
-        Record::Prevotes(Height(0), Round(0), BlockHash(*text), Vec::new())
-    }
-
-    fn of(item: &LogItem) -> Option<Self> {
-        let LogItem::Record(record) = item else { return None };
-        [Self::Imported, Self::Vouched].into_iter().find(|provenance| provenance.record() == **record)
-    }
+fn is_vouching(item: &LogItem) -> bool {
+    matches!(item, LogItem::Record(record) if **record == VOUCHED)
 }
 
 /// The journal's state, stored at the start of each entry.
@@ -224,31 +207,28 @@ impl StoredJournal {
         })
     }
 
-    /// Returns the command that last wrote this history, if no node has opened it since.
-    pub(super) fn provenance(&self) -> Option<Provenance> {
-        self.items.iter().find_map(Provenance::of)
+    /// Returns how far the journal has come.
+    pub(super) fn progress(&self) -> Progress {
+        (self.head.as_ref().map_or(Height(0), |head| head.tip), self.last_number())
     }
 
-    /// Records the command that has written this history. An earlier one stays in effect.
-    pub(super) fn note_provenance(&mut self, provenance: Provenance) -> Result<(), StoreError> {
-        let item = LogItem::Record(Box::new(provenance.record()));
-        self.file.append(entry(self.filled_head()?, [&item]))?;
-        self.items.push(item);
-        Ok(())
+    /// Returns the id of the operator's vouching for this history, unless a node has opened it since.
+    pub(super) fn vouching(&self) -> Option<u64> {
+        if self.items.iter().any(is_vouching) { self.file.id() } else { None }
     }
 
-    /// Removes the provenance, so that a backup of a history in use does not pass for a moved one.
-    pub(super) fn forget_provenance(&mut self) -> Result<(), StoreError> {
-        if self.provenance().is_none() {
+    /// Removes the mark of vouching, so that it excuses no backup of a history in use.
+    pub(super) fn forget_vouching(&mut self) -> Result<(), StoreError> {
+        if self.vouching().is_none() {
             return Ok(());
         }
-        self.items.retain(|item| Provenance::of(item).is_none());
+        self.items.retain(|item| !is_vouching(item));
         self.rewrite(self.filled_head()?.clone())
     }
 
     /// Moves the tip up to blocks that this journal did not write. All records stay (D-5).
     pub(super) fn continue_at(&mut self, tip: Height) -> Result<(), StoreError> {
-        self.items.retain(|item| matches!(item, LogItem::Record(_)) && Provenance::of(item).is_none());
+        self.items.retain(|item| matches!(item, LogItem::Record(_)) && !is_vouching(item));
         self.rewrite(JournalHead { tip, ..self.filled_head()?.clone() })
     }
 
@@ -269,8 +249,8 @@ impl StoredJournal {
 
     /// Replaces the content with a complete history for `key`, for which the operator has vouched (D-19).
     pub(super) fn begin_vouched(&mut self, key: PublicKey) -> Result<(), StoreError> {
-        self.begin(Owner::Validator(HistoryHead::new(key, None)))?;
-        self.note_provenance(Provenance::Vouched)
+        self.items = vec![LogItem::Record(Box::new(VOUCHED))];
+        self.rewrite(JournalHead { owner: Owner::Validator(HistoryHead::new(key, None)), tip: Height(0) })
     }
 
     /// Resets the journal to `tip`, keeping only a signing suspension. A vote history is in doubt
@@ -299,8 +279,7 @@ impl StoredJournal {
     }
 
     /// Replaces the content with an exported journal.
-    pub(super) fn import(&mut self, Exported { head, mut items, number }: Exported) -> Result<(), StoreError> {
-        items.push(LogItem::Record(Box::new(Provenance::Imported.record())));
+    pub(super) fn import(&mut self, Exported { head, items, number }: Exported) -> Result<(), StoreError> {
         self.file.replace_numbered(entry(&head, &items), number)?;
         (self.head, self.items) = (Some(head), items);
         Ok(())
@@ -311,7 +290,7 @@ impl StoredJournal {
         mut self,
         blocks: Arc<BlockStore>,
         lock: Option<Arc<DirectoryLock>>,
-        last_signed: Option<LastSigned>,
+        notes: Option<OpenNotes>,
     ) -> Result<(JournalFile, Vec<LogItem>), StoreError> {
         let head = self.filled_head()?.clone();
         let is_ahead = head.tip > blocks.tip();
@@ -326,7 +305,7 @@ impl StoredJournal {
                 ahead,
                 blocks,
                 syncs: Arc::default(),
-                last_signed,
+                notes,
                 history: None,
                 _lock: lock,
             },
@@ -363,7 +342,7 @@ pub struct JournalFile {
     ahead: Option<(Vec<Record>, Option<Suspension>)>,
     blocks: Arc<BlockStore>,
     syncs: Arc<SyncTimes>,
-    last_signed: Option<LastSigned>,
+    notes: Option<OpenNotes>,
     pub(super) history: Option<OpenHistory>,
     _lock: Option<Arc<DirectoryLock>>,
 }
@@ -401,12 +380,9 @@ impl JournalFile {
         self.history.as_mut().map_or(Ok(None), |history| history.secure(&mut self.file))
     }
 
-    /// Tries to leave a note outside the node's directories, by which older copies of the history count as stale (D-32).
-    pub(super) fn outdate_copies(&self) {
-        let has_voted = self.head.history().is_some_and(|history| history.voted.is_some());
-        if has_voted && let Some(note) = &self.last_signed {
-            note.write_outside(self.head.tip, self.file.last_number());
-        }
+    /// Writes the notes of the last signature again, since a restore may have reached them too (D-32).
+    pub(super) fn renew_notes(&mut self) {
+        self.notes.iter_mut().for_each(OpenNotes::renew);
     }
 
     fn write(
@@ -456,10 +432,10 @@ impl Journal for JournalFile {
 
     fn append(&mut self, records: &[Record]) -> Result<(), StoreError> {
         self.write(records, LogFile::append)?;
-        if let Some((last_signed, history)) = self.last_signed.as_mut().zip(self.head.history())
+        if let Some((notes, history)) = self.notes.as_mut().zip(self.head.history())
             && records.iter().any(|record| is_own_vote(record, &history.key))
         {
-            last_signed.write(self.head.tip, self.file.last_number());
+            notes.write((self.head.tip, self.file.last_number()));
         }
         Ok(())
     }

@@ -1,11 +1,12 @@
 //! Fits a journal to blocks that are not of the same moment (`SPEC.md` D-16).
 
-use super::signer::was_away;
 use crate::store::StoreError;
-use crate::store::blocks::{BlockFiles, Written};
-use crate::store::journal::{JournalHead, StoredJournal};
-use crate::store::ledger::base::Base;
-use crate::store::staleness::{Site, Stale, StoredChain, judge};
+use crate::store::blocks::{BlockStore, Written};
+use crate::store::journal::StoredJournal;
+use crate::store::journal::notes::Notes;
+use crate::store::ledger::overlay::Overlay;
+use crate::store::staleness::{Stale, by_notes, lacks_precommit};
+use std::path::Path;
 use timecoin_protocol::engine::Cause;
 use timecoin_protocol::validator::Height;
 
@@ -20,65 +21,35 @@ pub(super) enum Fit {
     Behind,
 }
 
-/// The reach and the origin of the stored blocks.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::store) struct Extent {
+/// Refuses a stale vote history in `file` if a note names the real one. Otherwise resets it, which disables signing.
+pub(super) fn check_notes(
+    journal: &mut StoredJournal,
+    file: &Path,
+    notes: &Notes,
     written: Written,
     checkpoint: Height,
-    /// Whether the last block is that of a snapshot (D-21).
-    is_snapshot: bool,
-    /// Whether the journal's key took no part in the later blocks of this directory.
-    are_from_others: bool,
-}
-
-impl Extent {
-    /// Describes the `written` blocks that the owner of `journal` may use.
-    pub(in crate::store) fn of(
-        files: &BlockFiles,
-        base: &Base,
-        written: Written,
-        journal: &JournalHead,
-    ) -> Result<Self, StoreError> {
-        let is_snapshot = base.begin().0 > 0 && base.begin() == base.height() && base.begin() == written.last;
-        let are_from_others = is_snapshot || was_away(files.signer()?, journal);
-        Ok(Self { written, checkpoint: base.height(), is_snapshot, are_from_others })
-    }
-
-    /// Returns whether a journal that ends at `tip` has missed turns of this chain.
-    pub(in crate::store) fn is_newer_than(self, tip: Height) -> bool {
-        mismatch(tip, self.written, self.checkpoint) == Some(Cause::OlderThanBlocks)
-    }
-
-    /// Returns whether these blocks can be newer than `history` although that is the real one.
-    pub(in crate::store) fn may_outrun(self, history: &StoredJournal) -> bool {
-        self.are_from_others || history.provenance().is_some()
-    }
-
-    /// Returns the lowest tip of a vote history that these blocks do not expose as stale.
-    pub(super) fn lowest_fitting_tip(self) -> Height {
-        if self.is_snapshot { Height(0) } else { self.written.recorded(self.checkpoint) }
-    }
-}
-
-/// Refuses a stale vote history if the files of `site` name the real one. Otherwise resets it, which disables signing.
-pub(super) fn check_files(journal: &mut StoredJournal, site: Site<'_>, extent: Extent) -> Result<(), StoreError> {
-    match judge(journal, Some(site), None)? {
+) -> Result<(), StoreError> {
+    match by_notes(journal, file, notes) {
         None => Ok(()),
         Some(Stale::Noted(real_tip)) => {
-            tracing::warn!("the vote history is stale: it lacks a signature that this node has made");
-            journal.reset(last_durable(real_tip, extent.written, extent.checkpoint), Cause::OlderThanBlocks)
+            tracing::warn!("the vote history is stale: it lacks a signature that this key has made");
+            journal.reset(last_durable(real_tip, written, checkpoint), Cause::OlderThanBlocks)
         }
-        Some(stale) => Err(stale.refusal(site.file)),
+        Some(stale) => Err(stale.refusal(file)),
     }
 }
 
 /// Returns the relation of a journal to the blocks, and the last usable height. A journal that has no votes to keep is
 /// reset to the blocks.
-pub(super) fn fit(journal: &mut StoredJournal, extent: Extent) -> Result<(Fit, Height), StoreError> {
+pub(super) fn fit(
+    journal: &mut StoredJournal,
+    written: Written,
+    checkpoint: Height,
+) -> Result<(Fit, Height), StoreError> {
     let head = journal.filled_head()?;
     let is_complete = head.history().is_some_and(|history| history.doubt.is_none());
-    let tip = last_durable(head.tip, extent.written, extent.checkpoint);
-    let fit = match mismatch(head.tip, extent.written, extent.checkpoint) {
+    let tip = last_durable(head.tip, written, checkpoint);
+    let fit = match mismatch(head.tip, written, checkpoint) {
         None => Fit::Aligned,
         Some(Cause::NewerThanBlocks) if is_complete => Fit::Ahead,
         Some(Cause::OlderThanBlocks) if is_complete => return Ok((Fit::Behind, tip)),
@@ -87,23 +58,23 @@ pub(super) fn fit(journal: &mut StoredJournal, extent: Extent) -> Result<(Fit, H
             Fit::Aligned
         }
     };
-    journal.forget_provenance()?;
+    journal.forget_vouching()?;
     Ok((fit, tip))
 }
 
 /// Continues a vote history at the last block, with all its records. A stale one is reset instead, which disables
 /// signing.
-pub(super) fn catch_up(journal: &mut StoredJournal, chain: StoredChain<'_>) -> Result<(), StoreError> {
-    match judge(journal, None, Some(chain)) {
-        Ok(None) => return journal.continue_at(chain.blocks.tip()),
-        Ok(Some(_)) => tracing::warn!("the vote history is stale: the data directory has later blocks of this key"),
+pub(super) fn catch_up(journal: &mut StoredJournal, blocks: &BlockStore, ledger: &Overlay) -> Result<(), StoreError> {
+    match lacks_precommit(journal, blocks, ledger) {
+        Ok(false) => return journal.continue_at(blocks.tip()),
+        Ok(true) => tracing::warn!("the vote history is stale: the data directory has later blocks of this key"),
         // Only a running node can fetch a damaged block again (D-27). So start anyway, but with signing disabled.
         Err(error) if error.is_of_blocks() => {
             tracing::warn!(%error, "cannot check the vote history against the later blocks");
         }
         Err(error) => return Err(error),
     }
-    journal.reset(chain.blocks.tip(), Cause::OlderThanBlocks)
+    journal.reset(blocks.tip(), Cause::OlderThanBlocks)
 }
 
 /// Returns whether the journal is older or newer than the blocks, if they differ (D-16). Blocks are
@@ -112,8 +83,12 @@ fn mismatch(tip: Height, written: Written, checkpoint: Height) -> Option<Cause> 
     if written.last < tip {
         return Some(Cause::NewerThanBlocks);
     }
-    let is_behind = written.last > tip && written.batch.is_some_and(|first| first > tip.next());
-    (is_behind || checkpoint > tip).then_some(Cause::OlderThanBlocks)
+    is_behind(tip, written, checkpoint).then_some(Cause::OlderThanBlocks)
+}
+
+/// Returns whether a journal that ends at `tip` has missed turns of this chain.
+pub(in crate::store) fn is_behind(tip: Height, written: Written, checkpoint: Height) -> bool {
+    checkpoint > tip || (written.last > tip && written.batch.is_some_and(|first| first > tip.next()))
 }
 
 /// Returns the height of the last usable block, given the journal's `tip`.

@@ -3,7 +3,7 @@
 mod fit;
 mod signer;
 
-pub(super) use fit::{Extent, last_durable};
+pub(super) use fit::{is_behind, last_durable};
 pub(crate) use signer::confirm_last_block;
 pub(super) use signer::usable_blocks;
 
@@ -14,9 +14,9 @@ use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
 use super::journal::history::{HistoryAt, HistoryHead};
-use super::journal::last_signed::{LastSigned, keep_origin};
+use super::journal::notes::Notes;
 use super::journal::open_history::{OpenHistory, discard_copy};
-use super::journal::{JournalFile, Owner, Provenance, StoredJournal, history_files, replay};
+use super::journal::{JournalFile, Owner, StoredJournal, history_files, replay};
 use super::ledger::backlog::{CheckpointThread, Checkpoints};
 use super::ledger::base::Base;
 use super::ledger::published::Published;
@@ -26,7 +26,6 @@ use super::ledger::{LedgerStore, checkpoint};
 use super::maintenance::check_ledger;
 use super::reader::ChainReader;
 use super::snapshots::{adoption, load};
-use super::staleness::{Site, StoredChain};
 use super::{StoreError, StoreFile, rescued};
 use crate::bounds::LAYERS_MAX;
 use fit::Fit;
@@ -34,7 +33,9 @@ use redb::StorageBackend;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use timecoin_protocol::block::Commit;
+use timecoin_protocol::bounds::tip_age_ms_max;
 use timecoin_protocol::engine::{Cause, Past, Record};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
@@ -95,18 +96,30 @@ impl Store {
     /// [`StoreError`] as from [`open`](Self::open), and if the history is in use, of another key or
     /// network, or retired.
     pub fn open_with(dir: &Path, genesis: &Genesis, history: Option<&HistoryAt>) -> Result<Opened, StoreError> {
+        Self::open_noting(dir, genesis, history, &Notes::directories(genesis.network))
+    }
+
+    /// Like [`open_with`](Self::open_with), on a machine that keeps its notes in `directories` (D-33).
+    ///
+    /// # Errors
+    /// As from [`open_with`](Self::open_with).
+    pub fn open_noting(
+        dir: &Path,
+        genesis: &Genesis,
+        history: Option<&HistoryAt>,
+        directories: &[PathBuf],
+    ) -> Result<Opened, StoreError> {
         genesis.check().map_err(StoreError::Genesis)?;
         let lock = Arc::new(DirectoryLock::acquire(dir)?);
         if rescued::adopt(dir, genesis.hash())? {
             tracing::warn!("an earlier run has lost files; the data that it saved is put back");
         }
         adoption::finish(dir, genesis)?;
-        keep_origin(dir).map_err(failed("note the vote history's path in", dir))?;
         let create = |file: StoreFile| {
             let database = DatabaseFile::create(file, &dir.join(file.name()))?;
             lock.files.watch_database(file, dir).map(|()| database)
         };
-        let configured = history.cloned();
+        let notes = history.map(|at| (Notes::of(at.key, genesis.hash(), dir, directories), at.path.clone()));
         let owner = history.map(HistoryAt::current);
         let (journal, history) = match history.zip(owner.as_ref()) {
             Some((configured, at)) => {
@@ -126,7 +139,7 @@ impl Store {
         let files = Files {
             journal,
             owner,
-            configured,
+            notes,
             blocks: create(StoreFile::Blocks)?,
             folder: Some(Box::new(InDirectory::locked(&lock))),
             ledger: create(StoreFile::Ledger)?,
@@ -190,18 +203,10 @@ impl Store {
             blocks: DatabaseFile::on(StoreFile::Blocks, disks.blocks)?,
             ledger: DatabaseFile::on(StoreFile::Ledger, disks.ledger)?,
             owner: owner.map(|key| HistoryAt { path: PathBuf::new(), key }),
-            configured: None,
+            notes: None,
             lock: None,
         };
         files.open(genesis, |_| Ok(Checkpoints::Inline))
-    }
-
-    /// Treats the vote history on a custom backend as just imported (D-19).
-    ///
-    /// # Errors
-    /// Storage failed, or holds no history.
-    pub fn import_history_on(disk: impl StorageBackend) -> Result<(), StoreError> {
-        StoredJournal::read(StoreFile::History, disk)?.note_provenance(Provenance::Imported)
     }
 }
 
@@ -237,8 +242,8 @@ struct Files {
     journal: StoredJournal,
     /// The validator, if the journal is a vote history.
     owner: Option<HistoryAt>,
-    /// The validator with its configured path, which a rescued history has left. `None` on custom backends.
-    configured: Option<HistoryAt>,
+    /// The validator's notes, and the configured path, which a rescued history has left. `None` on custom backends.
+    notes: Option<(Notes, PathBuf)>,
     blocks: DatabaseFile,
     folder: Option<Box<dyn SegmentFolder>>,
     ledger: DatabaseFile,
@@ -251,7 +256,7 @@ impl Files {
         genesis: &Genesis,
         checkpoints: impl FnOnce(&Arc<Published>) -> Result<Checkpoints, StoreError>,
     ) -> Result<Opened, StoreError> {
-        let Self { mut journal, owner, configured, blocks, folder, ledger: mut database, lock } = self;
+        let Self { mut journal, owner, notes, blocks, folder, ledger: mut database, lock } = self;
         let dir = lock.as_deref().map(DirectoryLock::dir);
         let network = genesis.hash();
         let layout = schema::layout_of(StoreFile::Ledger, &database, network)?;
@@ -290,13 +295,16 @@ impl Files {
             );
         }
         let written = usable_blocks(&files, written, base.height(), journal.head.as_ref())?;
-        let extent = Extent::of(&files, &base, written, journal.filled_head()?)?;
-        let mut last_signed = None;
-        if let (Some(dir), Some(at), Some(configured)) = (dir, &owner, &configured) {
-            fit::check_files(&mut journal, Site { file: &at.path, dir, network }, extent)?;
-            last_signed = Some(LastSigned::open(dir, configured, network, &journal)?);
+        let mut is_quick_restart = false;
+        let mut open_notes = None;
+        if let Some((at, (notes, configured))) = owner.as_ref().zip(notes) {
+            fit::check_notes(&mut journal, &at.path, &notes, written, base.height())?;
+            // A validator signs each block, so its note is as old as its last block at most.
+            let quick = Duration::from_millis(tip_age_ms_max(genesis.params.block_interval_ms));
+            is_quick_restart = notes.has_signed_within(quick);
+            open_notes = Some(notes.hold(&configured, journal.vouching())?);
         }
-        let (fit, tip) = fit::fit(&mut journal, extent)?;
+        let (fit, tip) = fit::fit(&mut journal, written, base.height())?;
         // `blocks.redb` stores a height up to which all blocks are in the write-ahead log (D-10). If blocks below that
         // height were lost, lower it to the tip. Otherwise a block that we fetch again would count as logged as soon as
         // it is stored, even if a crash then prevents its log entry.
@@ -316,17 +324,16 @@ impl Files {
         // The vote history may be older than the blocks for a valid reason, such as its import from another machine.
         // The votes in it must then be replayed after the last block (D-16). So bring the ledger up to that block now:
         // on an older state, the consensus engine would drop those votes and locks as being for a future height.
-        let has_moved = fit == Fit::Behind && extent.may_outrun(&journal);
-        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || has_moved) {
+        if state.height < tip && (is_new_ledger || is_far_behind(&state, tip) || fit == Fit::Behind) {
             state = rebuild(&mut ledger, &blocks, &genesis.params, state)?;
             last_commit = blocks.block(tip)?.map(|block| block.commit.clone());
         }
         let reader = Arc::new(ChainReader::new(published, Arc::clone(&blocks), lock.clone()));
         if fit == Fit::Behind {
-            fit::catch_up(&mut journal, StoredChain { extent, blocks: &blocks, ledger: &reader.ledger() })?;
+            fit::catch_up(&mut journal, &blocks, &reader.ledger())?;
         }
-        signer::record(blocks.files(), journal.filled_head()?, extent.lowest_fitting_tip())?;
-        let mut past = past_of(journal.filled_head()?.history());
+        signer::record(blocks.files(), journal.filled_head()?)?;
+        let mut past = Past { is_quick_restart, ..past_of(journal.filled_head()?.history()) };
         if fit == Fit::Ahead {
             past.doubt = Some(Cause::NewerThanBlocks);
             let (first, last) = (tip.next(), journal.filled_head()?.tip);
@@ -334,7 +341,7 @@ impl Files {
                 "the data lacks blocks {first} to {last}, which are lost unless a peer or a backup has them"
             );
         }
-        let (journal, log) = journal.opened(Arc::clone(&blocks), lock, last_signed)?;
+        let (journal, log) = journal.opened(Arc::clone(&blocks), lock, open_notes)?;
         let records = replay::records(&blocks, log, state.height)?;
         Ok(Opened { journal, ledger, reader, state, last_commit, records, past })
     }
@@ -432,6 +439,7 @@ fn past_of(head: Option<&HistoryHead>) -> Past {
         // Always ask a quorum which of our signatures it has seen before signing anything (D-18). The vote history
         // could be a restored backup that lacks our latest votes.
         asks_quorum: true,
+        is_quick_restart: false,
     };
     head.map(past).unwrap_or_default()
 }

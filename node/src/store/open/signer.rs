@@ -1,11 +1,7 @@
-//! Remembers under which validator key a data directory runs (`SPEC.md` D-16, `STORE.md` D-3).
+//! Remembers under which validator key a data directory runs (`STORE.md` D-3).
 //!
-//! A validator's journal is its vote history, which lies beside the key. A start without that key may not find
-//! it, so the directory itself must tell two things:
-//!
-//! - Its last blocks may be missing from that history. The validator would sign others in their place, so a run
-//!   under another key, or none, must not pass them on.
-//! - Later blocks came while the validator was away. They are then no sign that its history is an old copy.
+//! A start without the validator's key may not find its vote history, and so cannot know whether that has the last
+//! blocks. If it lacks them, the validator would sign others in their place, so such a run must not pass them on.
 
 use crate::store::blocks::{BlockFiles, Signer, Written};
 use crate::store::journal::JournalHead;
@@ -16,21 +12,10 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
 
-/// Returns whether the blocks have outrun a journal only because its key was not in use here. Its validator
-/// is then in the position of one that was switched off for as long.
-pub(super) fn was_away(signer: Option<Signer>, journal: &JournalHead) -> bool {
-    signer.is_some_and(|signer| signer.key != key_of(journal) && journal.tip >= signer.since)
-}
-
-/// Records the key of this start, if it has changed. Call it once the journal fits the blocks, and before the
-/// node signs or stores anything: a mark that outlived a signature would excuse an old copy of the history.
-pub(super) fn record(files: &BlockFiles, journal: &JournalHead, since: Height) -> Result<(), StoreError> {
-    let key = key_of(journal);
-    if files.signer()?.is_some_and(|signer| signer.key == key) {
-        Ok(())
-    } else {
-        files.set_signer(Signer { key, since })
-    }
+/// Records the key of this start, if it has changed. Call it before the node stores any block.
+pub(super) fn record(files: &BlockFiles, journal: &JournalHead) -> Result<(), StoreError> {
+    let signer = Signer { key: key_of(journal), since: journal.tip };
+    if files.signer()?.is_some_and(|last| last.key == signer.key) { Ok(()) } else { files.set_signer(signer) }
 }
 
 /// Returns the validator key to which a journal belongs.

@@ -183,7 +183,7 @@ impl KeptSnapshots {
         self.prune_within(Retention::Epochs(epochs), None)
     }
 
-    /// Prunes the blocks beyond a limit. With a budget, more go while a disk of the data directory `dir` is low.
+    /// Prunes the blocks beyond a limit. With a budget, more go if the blocks fill their disk in `dir`.
     pub(crate) fn prune_within(&self, retention: Retention, dir: Option<&Path>) -> Result<(), StoreError> {
         let epochs = match retention {
             Retention::Epochs(epochs) => epochs,

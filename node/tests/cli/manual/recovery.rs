@@ -3,7 +3,6 @@
 
 use crate::page::{Reader, section};
 use std::fs;
-use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use timecoin_harness::{run, until};
 use timecoin_node::config::GenesisFile;
@@ -143,7 +142,6 @@ fn restored_from_an_image() -> (TempDir, Reader, String) {
     NODES.iter().chain(&["follower"]).for_each(|node| reader.start(node));
     blocks_go_on(&mut reader, "follower");
     restart_after(&mut reader, &NODES, "cp -a NODE image/");
-    let imaged = Instant::now();
     (0..2).for_each(|_| blocks_go_on(&mut reader, "follower"));
     NODES.iter().for_each(|node| reader.stop(node));
     let follower = "time-cli --cookie follower/data/rpc.cookie";
@@ -153,8 +151,7 @@ fn restored_from_an_image() -> (TempDir, Reader, String) {
 
     // The validators find each other, and only then does the follower come.
     reader.stop("follower");
-    std::thread::sleep(Duration::from_secs(61).saturating_sub(imaged.elapsed()));
-    reader.run("mv my-node node-? old-disk/; mv image/* .");
+    reader.run("mv my-node node-? old-disk/; mv image/* .; rm -r .cache/timecoin");
     NODES.iter().chain(&["follower"]).for_each(|node| reader.start(node));
     for node in NODES {
         says(&mut reader, node, "…signing is disabled. … bring the real vote history … vouch … Or relaunch: …");

@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use crate::page::section;
-use crate::remedies::site::{FUNDS, LONG, Site, time, toml_block, word_after};
+use crate::remedies::site::{FUNDS, LONG, Site, days_ago_ms, time, toml_block, word_after};
 use timecoin_harness::{Dev, Port, Process, has_programs};
 use timecoin_node::config::read_genesis;
 use timecoin_node::wallet::read_address;
@@ -66,13 +66,13 @@ fn old_mainnet() -> Site {
     let (owner, network) = read_address(&site.output("time-cli address")).unwrap();
     let bonds = validators.map(|node| bond(site.key(node), time(1_000)));
     let outputs = bonds.into_iter().chain([Output { amount: Amount(FUNDS), lock: Lock::Address(owner) }]);
-    site.launch(&validators, Genesis { network, ..devnet("old", LONG, outputs) });
+    site.launch(&validators, Genesis { network, time_ms: days_ago_ms(), ..devnet("old", LONG, outputs) });
     for node in validators {
         let said = site.refused(&format!("timed --config {node}/config.toml"), 2, &["hours old"]);
         site.set(node, "network.checkpoints", vec![word_after(&said, "agree on the last block, add ")]);
         site.start(node);
     }
-    site.await_blocks("founder");
+    site.await_present("founder");
     site
 }
 

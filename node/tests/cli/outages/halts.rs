@@ -10,25 +10,29 @@ use timecoin_harness::{NetworkDirectory, Node, compile_library, until};
 const HOUR_SECONDS: i64 = 3_600;
 
 /// The date of all nodes of a network, shifted by a preloaded library.
-struct Date<'a>(&'a NetworkDirectory);
+pub struct Date<'a>(&'a NetworkDirectory);
 
 impl<'a> Date<'a> {
-    fn of(network: &'a NetworkDirectory) -> Self {
+    pub fn of(network: &'a NetworkDirectory) -> Self {
         compile_library(include_str!("../../../../testnet/src/chaos/shift_date.c"), &network.path("shift.so"));
         let date = Self(network);
         date.shift(0);
         date
     }
 
-    fn shift(&self, seconds: i64) {
+    pub fn shift(&self, seconds: i64) {
         // The nodes have mapped the file, so it must not be truncated.
         let file = std::fs::File::options().write(true).create(true).truncate(false).open(self.0.path("shift"));
         file.unwrap().write_all(&seconds.to_ne_bytes()).unwrap();
     }
 
+    pub fn apply<'c>(&self, timed: &'c mut Command) -> &'c mut Command {
+        timed.env("LD_PRELOAD", self.0.path("shift.so")).env("SHIFT_DATE_FILE", self.0.path("shift"))
+    }
+
     fn timed(&self, name: &str) -> Command {
         let mut timed = self.0.timed(name);
-        timed.env("LD_PRELOAD", self.0.path("shift.so")).env("SHIFT_DATE_FILE", self.0.path("shift"));
+        self.apply(&mut timed);
         timed
     }
 }
@@ -124,4 +128,19 @@ fn the_date_of_one_machine_fakes_no_halt() {
         date.shift(seconds);
         stays_fresh(&follower);
     }
+}
+
+/// Regression test: a quorum that booted a year ahead halted the chain for a year, and the log said nothing.
+#[test]
+fn a_chain_goes_on_with_its_own_dates_while_a_clock_is_a_year_ahead_and_health_says_why_b_12() {
+    let network = NetworkDirectory::new(1).into_testnet();
+    let date = Date::of(&network);
+    Node::start(&mut date.timed("node-1")).await_blocks(2);
+    date.shift(365 * 24 * HOUR_SECONDS);
+    let validator = Node::start(&mut date.timed("node-1"));
+    validator.await_health("[-] date: this machine's date is 52 weeks ahead of the new blocks");
+    network.await_log("node-1", "have run with it for 52 min");
+    date.shift(0);
+    validator.await_blocks(3);
+    until("the end of the warning", || !validator.get("/healthz?verbose").contains("] date:"));
 }

@@ -134,7 +134,7 @@ fn a_validator_whose_key_has_signed_elsewhere_meanwhile_stays_disabled_d_16() {
     [keyless, standby].into_iter().for_each(|node| node.stop("-TERM"));
 
     let returned = second.join(network.timed("node-1"));
-    returned.await_health("[-] signing: disabled: the vote history is older than the blocks");
+    returned.await_health("[-] signing: disabled: the vote history is an old copy");
     // The chain has halted, so nothing may promise that waiting helps.
     until("a status that names the halt", || network.status("node-2", &second).contains("too few validators sign"));
     let status = network.status("node-1", &returned);
@@ -146,15 +146,17 @@ fn a_run_without_the_key_excuses_neither_a_restored_history_nor_an_exported_one_
     let network = NetworkDirectory::with_epochs(4, LONG_EPOCH);
     let [second, _third, _fourth] = three_of_four(&network);
     script(&network, "node-1", "cp -p validator.key.history old").ok();
-    // The key signs nothing from here on, so only the heights can show that the copy is old.
     let keyless = second.join(without_key(&network, "node-1"));
     keyless.await_height(second.height() + 5);
     keyless.stop("-TERM");
-    Node::start(&mut network.timed("node-1")).stop("-TERM");
+    let returned = second.join(network.timed("node-1"));
+    returned.await_health("[+] signing: enabled");
+    returned.await_blocks(3);
+    returned.stop("-TERM");
     Node::start(&mut without_key(&network, "node-1")).stop("-TERM");
     script(&network, "node-1", "cp -p old validator.key.history").ok();
     let restored = Node::start(&mut network.timed("node-1"));
-    restored.await_health("[-] signing: disabled: the vote history is older than the blocks");
+    restored.await_health("[-] signing: disabled: the vote history is an old copy");
     restored.stop("-TERM");
 
     script(&network, "node-1", "timed history export --validator-key validator.key moved").ok();

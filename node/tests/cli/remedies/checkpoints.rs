@@ -1,6 +1,6 @@
 //! Old mainnets and forks (`SPEC.md` T-2 to T-4).
 
-use super::site::{LONG, Site, command_in, time, toml_block, word_after};
+use super::site::{LONG, Site, command_in, days_ago_ms, time, toml_block, word_after};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_testkit::{bond, devnet};
@@ -20,14 +20,16 @@ fn a_mainnet_that_stood_still_goes_on_and_new_nodes_join_it_t_3() {
     let validators = ["first", "second", "third"];
     let mut site = Site::of(&validators);
     let bonds = validators.map(|node| bond(site.key(node), time(1_000)));
-    // The date of this genesis is years ago.
-    site.launch(&validators, Genesis { network: NetworkKind::Mainnet, ..devnet("old", LONG, bonds) });
+    site.launch(
+        &validators,
+        Genesis { network: NetworkKind::Mainnet, time_ms: days_ago_ms(), ..devnet("old", LONG, bonds) },
+    );
     for node in validators {
         let said = site.refused(&format!("timed --config {node}/config.toml"), 2, &["hours old"]);
         add_checkpoint(&site, node, word_after(&said, "agree on the last block, add "));
         site.start(node);
     }
-    site.await_blocks("first");
+    site.await_present("first");
 
     site.add_follower("follower");
     let said = site.refused("timed --config follower/config.toml", 2, &["hours old"]);

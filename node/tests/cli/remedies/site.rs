@@ -17,6 +17,11 @@ use timecoin_testkit::{bond, devnet};
 pub const SHORT: u64 = 10;
 /// Length of an epoch that outlasts a test.
 pub const LONG: u64 = 100_000;
+
+/// Returns a date that is longer ago than three such epochs, in milliseconds since 1970 UTC.
+pub fn days_ago_ms() -> u64 {
+    timecoin_node::clock::date().millis() - 5 * 86_400_000
+}
 /// The spendable money of the wallet at first, in units.
 pub const FUNDS: u64 = time(5_000_000);
 /// The command that starts the node under test.
@@ -201,6 +206,15 @@ impl Site {
     pub fn await_blocks(&mut self, node: &str) {
         let height = self.ask(node, "getblockcount").as_u64().unwrap();
         self.await_height(node, height + 2);
+    }
+
+    /// Waits until the blocks of a late launch have reached the present date, which takes a minute (B-12).
+    pub fn await_present(&mut self, node: &str) {
+        let now_ms = timecoin_node::clock::date().millis();
+        let script = format!("time-cli --json --cookie {node}/data/rpc.cookie getblockchaininfo");
+        self.until(&script, |info| {
+            serde_json::from_str(info).is_ok_and(|it: Value| it["time_ms"].as_u64() > Some(now_ms))
+        });
     }
 
     pub fn await_height(&mut self, node: &str, height: u64) {

@@ -52,6 +52,23 @@ fn init_names_the_settings_that_a_budget_replaces() {
     site.run(r"printf '[node]\nkeep_epochs = 12\n' > my-node/config.toml");
     site.refused(init, 2, &["in place of any other prune, keep_epochs or archive"]);
     site.run(r#"echo 'prune = "5GB"' >> my-node/config.toml"#);
-    site.refused(init, 2, &["node.keep_epochs"]);
+    site.refused(init, 2, &["in place of any other prune, keep_epochs or archive"]);
     site.run(&format!("sed -i /keep_epochs/d my-node/config.toml; {init}"));
+}
+
+/// Regression test: nodes from the published line grew without limit, yet were no archives.
+#[test]
+fn init_writes_a_budget_that_the_other_limits_override_d_24() {
+    let mut site = Site::solo();
+    site.run(
+        "timed init --dir new | grep 'prunes its oldest blocks beyond 5GB'; grep -x 'prune = .5GB.' new/config.toml",
+    );
+    site.run("timed init --dir whole --archive > said; ! grep prune said whole/config.toml");
+    site.start("my-node");
+    site.stop("my-node");
+    site.run("mkdir -m 700 lost; cp -a my-node/data lost/; timed init --dir lost; ! grep prune lost/config.toml");
+    site.set("my-node", "node.prune", "5GB");
+    let prune = "timed db prune --config my-node/config.toml";
+    site.run(&format!("{prune} | grep 'fit into 5'; {prune} --set node.keep_epochs=13 | grep 'the last 13 epochs'"));
+    site.refused(&format!("{prune} --set node.archive=true"), 2, &["this node is an archive"]);
 }

@@ -71,6 +71,9 @@ fn an_old_mainnet_needs_a_checkpoint_and_is_followed_through_a_change_of_validat
     });
     let (shop, checkpoint) =
         (net.address(SHOP), || net.call("getblockchaininfo", json!([]))["checkpoint"].as_str().unwrap().to_owned());
+    // For a minute, the blocks continue from the date of the genesis (B-12).
+    let leap_ms = net.genesis.time_ms + 3_600_000;
+    until("the present date", || net.call("getblockchaininfo", json!([]))["time_ms"].as_u64() > Some(leap_ms));
     let line = format!("{} --genesis {} send {shop} 5", net.by(ANN), net.genesis.hash());
     net.cli(&line).fails_with("--trust");
     net.cli(&format!("{line} --trust 1:{}:1", "ab".repeat(32))).fails_with("contradicts");
@@ -82,6 +85,9 @@ fn an_old_mainnet_needs_a_checkpoint_and_is_followed_through_a_change_of_validat
     until("the second validator is connected", || {
         net.call("masternodelist", json!([])).as_array().unwrap().iter().filter(|it| it["connected"] == true).count()
             == 2
+    });
+    until("the second validator signs", || {
+        net.call("masternodelist", json!([])).as_array().unwrap().iter().all(|it| it["silent"] != true)
     });
     net.cli(&format!("{} bond 900000000 --validator-key net/node-2/validator.key", net.by(RICH))).ok();
     until("the new validator votes", || {

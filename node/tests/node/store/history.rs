@@ -217,7 +217,7 @@ fn heights(records: &[Record]) -> Vec<u64> {
     records.iter().filter_map(height).collect()
 }
 
-/// The history was older than the blocks before the run without a key, but the node still starts.
+/// No note and no block has a signature of the key, so the blocks say nothing against its history.
 #[test]
 fn a_follower_that_becomes_a_validator_keeps_its_blocks_d_16() {
     let (earlier_keys, data) = validator();
@@ -230,12 +230,12 @@ fn a_follower_that_becomes_a_validator_keeps_its_blocks_d_16() {
     drop(opened);
     let mut opened = Store::open(data.path(), &genesis()).unwrap();
     grow(&mut opened, &mut chain, Vec::new());
+    opened.ledger.checkpoint().unwrap();
     drop(opened);
     let keys = tempfile::tempdir().unwrap();
     create_history(&at(keys.path())).unwrap();
     let opened = open(&keys, &data);
-    assert_eq!(opened.past.doubt, Some(Cause::OlderThanBlocks));
-    assert_eq!((opened.state.height, heights(&opened.records)), (Height(2), vec![3]));
+    assert_eq!((opened.past.doubt, opened.reader.tip()), (None, Height(3)));
 }
 
 #[test]

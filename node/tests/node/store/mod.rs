@@ -10,6 +10,7 @@ mod maintenance;
 mod memos;
 mod model;
 mod moved;
+mod notes;
 mod on_demand;
 mod power_loss;
 mod pruning;

@@ -96,40 +96,6 @@ fn a_copy_that_lacks_the_votes_of_one_payment_or_block_does_not_sign_d_33() {
     }
 }
 
-/// The file is this validator's from a later block. A note that is not understood would be ignored silently.
-#[test]
-fn a_note_of_version_0_5_still_exposes_a_stale_history_d_33() {
-    let stopped = Stopped::at(3);
-    fs::copy("tests/data/last-0.5.0.signed", stopped.data.join("last.signed")).unwrap();
-    let signing = start(&stopped).consensus.engine().signing();
-    assert!(matches!(signing, Signing::Disabled(found) if found.cause == Cause::OlderThanBlocks), "{signing:?}");
-}
-
-/// A program that embeds the node writes no `role.json`, and earlier releases write no paths into the note.
-#[cfg(unix)]
-#[test]
-fn a_copy_is_refused_once_the_original_has_signed_whichever_file_names_it_d_33() {
-    for has_paths in [true, false] {
-        let stopped = Stopped::at(3);
-        let data = stopped.data.with_extension("copy");
-        let copy = HistoryAt { path: stopped.data.with_extension("history"), ..stopped.history.clone() };
-        timecoin_harness::run(timecoin_harness::command("cp").arg("-a").args([&stopped.data, &data])).ok();
-        fs::copy(&stopped.history.path, &copy.path).unwrap();
-        if !has_paths {
-            fs::File::options().write(true).open(data.join("last.signed")).unwrap().set_len(24).unwrap();
-            let role = serde_json::json!({"dir": stopped.data, "history": stopped.history.path});
-            fs::write(data.join("role.json"), role.to_string()).unwrap();
-        }
-        let open = || Store::open_with(&data, &stopped.solo.genesis, Some(&copy));
-        assert_eq!(open().unwrap().past.doubt, None, "an equal copy has moved");
-        run_to(&stopped, 4);
-        let refusal = open().unwrap_err().to_string();
-        assert!(refusal.contains(&format!("has voted on with {}", stopped.history.path.display())), "{refusal}");
-        fs::remove_file(&stopped.history.path).unwrap();
-        assert_eq!(open().unwrap().past.doubt, Some(Cause::OlderThanBlocks), "the original's note remains");
-    }
-}
-
 #[cfg(unix)]
 #[test]
 fn a_vote_that_follows_the_deletion_of_its_history_survives_a_crash_d_32() {
@@ -202,24 +168,6 @@ fn a_rescue_that_was_cut_short_disables_signing_at_every_start_d_32() {
         let signing = start(&stopped).consensus.engine().signing();
         assert!(matches!(signing, Signing::Disabled(_)), "{signing:?}");
     }
-}
-
-/// The key has no vote here, so no block could show that the backup is stale.
-#[test]
-fn only_the_first_start_after_an_import_accepts_newer_blocks_d_19() {
-    let stopped = Stopped::at(3);
-    let (genesis, file) = (&stopped.solo.genesis, stopped.data.with_extension("export"));
-    let standby = HistoryAt { path: stopped.data.with_extension("history"), key: timecoin_testkit::key(1, 1).public() };
-    let doubt = || Store::open_with(&stopped.data, genesis, Some(&standby)).unwrap().past.doubt;
-    timecoin_node::store::create_history(&standby).unwrap();
-    export_history(&standby, &file).unwrap();
-    import_history(&standby, genesis.hash(), &file).unwrap();
-    assert_eq!((doubt(), doubt()), (None, None));
-    run_to(&stopped, 6);
-    // The key runs here with another history, so nothing but the import could excuse the first one.
-    let other = HistoryAt { path: stopped.data.with_extension("other"), ..standby.clone() };
-    drop(Store::open_with(&stopped.data, genesis, Some(&other)).unwrap());
-    assert_eq!(doubt(), Some(Cause::OlderThanBlocks));
 }
 
 /// Returns a data directory that has got the blocks of `stopped` without a key.

@@ -37,7 +37,7 @@ pub use window::{Ticket, Window};
 
 use super::api::{Destination, Effect, Time};
 use super::context::StepContext;
-use super::{RequestId, earlier};
+use super::{PeerTag, RequestId, earlier};
 use crate::bitmap::Bitmap;
 use crate::hash::Txid;
 use crate::keys::PublicKey;
@@ -71,6 +71,8 @@ pub(super) enum Purpose {
     OwnSignatures(PublicKey),
     /// The given validator's own votes for payments that are in no block (P-10).
     VotesOf(PublicKey),
+    /// The last block of this peer, which may have a signature of our key (D-18).
+    LastBlock(PeerTag),
 }
 
 /// Requests in flight, and data still to be requested.
@@ -93,6 +95,11 @@ impl Peers {
             self.votes_asked_at = None;
         }
         Some((purpose, at))
+    }
+
+    /// Returns the number of requests in flight with this purpose.
+    pub fn unanswered(&self, purpose: &Purpose) -> usize {
+        self.pending.values().filter(|(pending, _)| pending == purpose).count()
     }
 
     /// Returns the id of the next request. Ids rise.

@@ -17,8 +17,8 @@
 //! ```
 //!
 //! - An old copy of the history looks like a current one. So after each start, [`recovery`] asks a
-//!   quorum for the messages of our key that they hold. If the last block is old, it also gives followers
-//!   time to bring later ones.
+//!   quorum for the messages of our key that they hold. In case that quorum was restored too, [`listening`]
+//!   gives followers time to bring later blocks.
 //! - If the history may be incomplete, [`suspension`] disables signing until an epoch begins in which
 //!   the key cannot have signed. Votes and locks end with their epoch, so nothing is left to contradict.
 //!
@@ -32,6 +32,7 @@
 //! The signer runs on the engine's thread. It checks whether the key may sign at all; its callers
 //! check that a message agrees with their locks.
 
+mod listening;
 mod recovery;
 mod suspension;
 
@@ -65,7 +66,7 @@ pub(super) struct Signer {
     past: Past,
     suspension: Option<Suspension>,
     recovery: Option<Recovery>,
-    /// The time before which no recovery ends on a stale chain (D-18).
+    /// The time before which no recovery ends (D-18).
     listens_until: Time,
     /// The vote history, while it is ahead of the chain (D-16).
     awaited: Option<AwaitedHistory>,

@@ -2,14 +2,9 @@
 //! a quorum for the signatures of its key. This detects a machine that was restored from a backup
 //! together with its vote history.
 //!
-//! That fails if the quorum itself was restored, as a sole validator always is. No file can tell then, but any
-//! follower holds later blocks with our signature. So on a stale chain a validator also *listens* for a while, like
-//! Lighthouse's doppelganger protection. The wait is a fixed time, since a peer's claim of later blocks proves
-//! nothing: a liar could otherwise keep the network from ever resuming.
+//! That fails if the quorum itself was restored, as a sole validator always is, so it also [listens](super::listening).
 
 use super::Signer;
-use crate::address::NetworkKind;
-use crate::bounds::tip_age_ms_max;
 use crate::engine::Time;
 use crate::engine::context::StepContext;
 use crate::engine::peers::Purpose;
@@ -28,9 +23,6 @@ const RECOVERY_TIMEOUT_MS: u64 = 12_000;
 const RECOVERY_AGAIN_MS: u64 = 500;
 /// Maximum number of validators asked in one round. The largest sets answer within a few seconds.
 const RECOVERY_ASKED_MAX: usize = 64;
-/// Time for which a validator listens on a stale chain, in milliseconds. A follower redials within 6,250 ms (N-18),
-/// plus up to 2,000 ms for a dial that the dead machine has dropped. The rest is for the handshake, a status and a block.
-const LISTENING_MS: u64 = 10_000;
 
 /// Progress of asking a quorum for our own signatures.
 #[derive(Clone, Debug, Default, Hash)]
@@ -84,21 +76,6 @@ impl Signer {
 }
 
 impl StepContext<'_> {
-    /// Begins the time of listening. Call it once the vote history is replayed, since no signature is unknown before.
-    pub(super) fn begin_listening(&mut self) {
-        // A devnet's money is worthless, and its users restart it after any pause.
-        if self.chain.network != NetworkKind::Devnet {
-            self.signer.listens_until = self.now.plus_ms(LISTENING_MS);
-        }
-    }
-
-    /// Returns whether the last block is so old that the key may have signed later ones, and a follower still has
-    /// time to send them.
-    fn is_listening(&self) -> bool {
-        let age_ms = self.chain.dates.system_ms(self.now).saturating_sub(self.chain.state.time_ms);
-        self.now < self.signer.listens_until && age_ms > tip_age_ms_max(self.chain.params.block_interval_ms)
-    }
-
     /// Asks the remaining validators. Returns whether the recovery has ended, which enables signing.
     pub fn run_recovery(&mut self) -> bool {
         let Some(next_at) = self.signer.deadline() else { return false };

@@ -53,6 +53,8 @@ pub struct Past {
     /// Whether the validator asks a quorum for its own signatures before it signs anything (D-18).
     /// Otherwise a machine restored from a backup can contradict its votes.
     pub asks_quorum: bool,
+    /// Whether this machine has seen the key sign moments ago, so that the validator need not listen (D-18).
+    pub is_quick_restart: bool,
 }
 
 /// Signing state of a node's validator key.
@@ -64,8 +66,8 @@ pub enum Signing {
     /// The key signs in every epoch in which it belongs to a validator.
     Enabled,
     /// The node asks other validators for signatures of its key before it signs anything (D-18).
-    /// Before that, it fetches the blocks up to its history's tip (D-16). On a stale chain it also
-    /// listens for later blocks, even if a quorum has answered.
+    /// Before that, it fetches the blocks up to its history's tip (D-16). It may also listen for later
+    /// blocks, even if a quorum has answered.
     Recovering {
         /// Voting weight that has answered, including the node's own.
         heard: Weight,

@@ -23,7 +23,7 @@ from netlab.shell import WORK, run, sysctl
 from netlab.timing import after, since, wait
 
 STALE_SECONDS = 62
-"""Age of the image at the first restart. A validator listens only if its last block is over 60 s old."""
+"""Age of the image at the first restart. By then the follower's dials are furthest apart."""
 SHORT_OUTAGE_SECONDS = 3
 """Duration of the second outage, which is too short for the follower's pings to time out."""
 OUTLIVING_SECONDS = 2
@@ -112,6 +112,8 @@ class Network:
             shutil.rmtree(_former_disk(node), ignore_errors=True)
             node.dir.rename(_former_disk(node))
             run("cp", "--archive", _image(node), node.dir)
+        # The machines' notes would expose the image without any peer.
+        shutil.rmtree(WORK / ".cache/timecoin", ignore_errors=True)
         time.sleep(max(0, start_at - time.monotonic()))
         self._chain = {at: self.follower.rpc("getblockhash", at) for at in range(1, self.follower.height() + 1)}
         enabled_before = self._times_enabled()

@@ -6,7 +6,6 @@
 use super::{Happening, WARM_UP_MS, World};
 use crate::sim::disk::{FileName, Loss};
 use crate::sim::report::Fault;
-use timecoin_node::store::Store;
 use timecoin_protocol::validator::Height;
 
 /// The files of the data directory.
@@ -126,7 +125,7 @@ impl World {
                 return Err("a block precedes the launch".to_owned());
             }
             Accident::BeforeLaunch => {}
-            Accident::Watched(height) => return self.watch(height),
+            Accident::Watched(height) => self.watch(height),
         }
         Ok(())
     }
@@ -161,10 +160,10 @@ impl World {
     }
 
     /// Applies the remedies if no block has come since `height`.
-    fn watch(&mut self, height: Height) -> Result<(), String> {
+    fn watch(&mut self, height: Height) {
         self.start_watching();
         if self.checks.report.blocks > height.0 {
-            return Ok(());
+            return;
         }
         let highest = self.nodes.iter().take(self.scenario.honest()).map(|node| node.height()).max();
         for index in 0..self.scenario.honest() {
@@ -183,11 +182,8 @@ impl World {
                 self.crash(index, Loss::Nothing);
                 self.checks.set_back(index);
                 self.remedied = self.now;
-                let disk = &self.nodes[index].disk;
-                disk.restore(&history, &[FileName::Journal]);
-                Store::import_history_on(disk.files().journal).map_err(|error| format!("node {index}: {error}"))?;
+                self.nodes[index].disk.restore(&history, &[FileName::Journal]);
             }
         }
-        Ok(())
     }
 }

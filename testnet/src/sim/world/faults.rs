@@ -294,7 +294,6 @@ impl World {
         // Do not fail while files are being created. A real node renames them atomically; here a
         // torn file would look damaged.
         let fails = again && !self.network.healed && self.chance.below(4) == 0 && !self.nodes[index].is_bare;
-        self.nodes[index].is_bare = false;
         let node = &mut self.nodes[index];
         node.clock = clock;
         if fails {
@@ -302,6 +301,8 @@ impl World {
         }
         let syncs = node.disk.syncs();
         let outcome = node.start(self.now);
+        // A start that fails, as on a full disk, leaves the files to be created by the next.
+        node.is_bare &= outcome.is_err();
         let syncs = node.disk.syncs() - syncs;
         match outcome {
             Ok((effects, history)) => {

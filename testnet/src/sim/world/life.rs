@@ -8,7 +8,6 @@ use crate::sim::life::Life;
 use crate::sim::report::Violation;
 use crate::sim::scenario::Scenario;
 use std::collections::BTreeMap;
-use timecoin_node::store::Store;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::PublicKey;
@@ -130,9 +129,8 @@ impl World {
         let source = self.newest_node();
         let (data, index) = (self.nodes[source].disk.backup(), self.add_node(key));
         self.checks.copied(source, index);
-        let disk = &self.nodes[index].disk;
-        disk.restore(&data, &[FileName::Ledger, FileName::Blocks]);
-        Store::import_history_on(disk.files().journal).map_err(|error| format!("node {index}: {error}"))
+        self.nodes[index].disk.restore(&data, &[FileName::Ledger, FileName::Blocks]);
+        Ok(())
     }
 
     /// Switches off validators in random order until a sixth of the weight is gone. An excess counts

@@ -314,7 +314,8 @@ impl BuildArgs {
             format!(
                 "{heading}\n\n{validators}\n\n{}{}\n{} has the hash {hash}.\nEvery build from the same declarations \
                  with the same flags gets this hash.\nPut it beside the configuration of each node, then start the nodes: \
-                 timed --config my-node/config.toml\n\nOthers join with this line:\n  {}",
+                 timed --config my-node/config.toml\nThey prune old blocks, so let one further node keep all: add \
+                 --archive to the line below.\n\nOthers join with this line:\n  {}",
                 self.start.line(),
                 capacity_text(&genesis.params),
                 self.output.display(),

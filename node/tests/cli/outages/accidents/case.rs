@@ -56,11 +56,11 @@ pub enum Ending {
 /// The way in which the validator is run, which decides where a note can last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Environment {
-    /// All programs share one temporary directory.
+    /// The note is in the user's home directory.
     Terminal,
-    /// The Debian unit: each run has a temporary directory of its own.
+    /// The Debian unit.
     Service,
-    /// Compose and Helm: there is no temporary directory.
+    /// Compose and Helm.
     Container,
 }
 

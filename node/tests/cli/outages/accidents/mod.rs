@@ -5,10 +5,13 @@
 #![cfg(target_os = "linux")]
 
 mod case;
+mod setbacks;
 mod site;
 
 use case::{Accident, Case, Ending, Environment, Interlude};
 use site::Site;
+use std::fmt::Debug;
+use std::panic::RefUnwindSafe;
 use std::sync::Mutex;
 use timecoin_harness::{Node, can_mount, has_programs, poll, until};
 
@@ -202,20 +205,25 @@ fn check(case: &Case) -> bool {
     resumed.is_ok()
 }
 
-#[test]
-fn drawn_accidents_make_no_validator_sign_twice_d_32() {
+/// Checks the cases that `ACCIDENT_SEEDS` chooses. They mostly wait, so several run at once.
+fn check_drawn<C: Debug + RefUnwindSafe>(draw: fn(u64) -> C, check: fn(&C) -> bool) {
     let seeds = std::env::var("ACCIDENT_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
     let (first, end) = seeds.split_once("..").expect("a range such as 0..300");
     let seeds = Mutex::new(first.parse::<u64>().unwrap()..end.parse().unwrap());
     let has_failed = |seed: &u64| {
-        let case = Case::draw(*seed);
+        let case = draw(*seed);
         let outcome = std::panic::catch_unwind(|| check(&case));
         println!("seed {seed}: signs again: {:?}; {case:?}", outcome.as_ref().ok());
         outcome.is_err()
     };
     let work = || std::iter::from_fn(|| seeds.lock().unwrap().next()).filter(has_failed).collect::<Vec<_>>();
-    let failed = std::thread::scope(|scope| [(); 3].map(|()| scope.spawn(work)).map(|it| it.join().unwrap()).concat());
+    let failed = std::thread::scope(|scope| [(); 6].map(|()| scope.spawn(work)).map(|it| it.join().unwrap()).concat());
     assert!(failed.is_empty(), "failed seeds: {failed:?}");
+}
+
+#[test]
+fn drawn_accidents_make_no_validator_sign_twice_d_32() {
+    check_drawn(Case::draw, check);
 }
 
 fn restore(files: &[&'static str]) -> Case {
@@ -314,7 +322,7 @@ fn a_move_behind_a_link_is_noticed_d_33() {
     site.shell("ln -s disk current").ok();
     site.home = "current/node";
     suffer(&site, &case, prepare(&site, &case));
-    site.shell("mkdir other; mv disk/far other/node; ln -sfT other current; rm timecoin-*.signed").ok();
+    site.shell("mkdir other; mv disk/far other/node; ln -sfT other current").ok();
     site.shell("timed run >&2").fails_with("disk/node/history.rescued-");
     resume(&site, &case, site.witness.height()).unwrap();
 }
@@ -373,6 +381,13 @@ fn a_second_restore_that_leaves_no_trace_disables_signing_d_32() {
 }
 
 #[test]
+fn a_restore_that_takes_the_note_too_is_exposed_by_the_node_that_ran_meanwhile_d_32() {
+    let (site, case) = stopped_by("rm -r home/.cache; cp -a backup/node disk/");
+    site.shell("rm -r disk/node; cp -a backup/node disk/").ok();
+    assert!(resume(&site, &case, 0).unwrap_err().contains("disabled"));
+}
+
+#[test]
 fn saved_data_is_not_overlooked_and_a_restore_may_spare_only_the_configured_history_d_32() {
     let (site, case) = stopped_by("rm disk/node/data/ledger.redb");
     for words in ["db verify", "db compact", "db backup out", "snapshot export out", "relaunch export"] {
@@ -403,7 +418,7 @@ fn a_node_that_may_not_write_keeps_history_and_data_until_it_may_d_32() {
     site.network.await_log("node-1", "files are lost, and the node cannot save data");
     site.shell("mount -o remount,bind,rw disk/node/data").ok();
     assert_eq!(node.process.wait().code(), Some(4));
-    site.shell("rm disk/filler timecoin-*.signed; ls disk/node/data/{blocks,ledger}.rescued").ok();
+    site.shell("rm -r disk/filler home/.cache; ls disk/node/data/{blocks,ledger}.rescued").ok();
     resume(&site, &case, site.witness.height()).unwrap();
 }
 
@@ -431,19 +446,20 @@ fn mounts_are_no_accident_and_a_history_that_is_mounted_alone_is_rescued_in_plac
 
 #[test]
 fn no_command_trusts_a_history_that_a_start_would_call_stale_d_16_d_33() {
-    // Only `last.signed` exposes the first copy, and only the blocks the second.
+    // Only the notes expose the first copy, and only the blocks the second.
     for (has_blocks, files) in [(false, &["node/history"][..]), (true, &["node/history", "node/data/last.signed"])] {
         let case = Case { has_blocks, ..restore(files) };
         let site = Site::new(&case);
         prepare(&site, &case).stop("-TERM");
         site.shell(&format!("cp -p disk/node/history real; {}", case.accident.script(files))).ok();
+        site.shell(if has_blocks { "rm -r home/.cache" } else { "true" }).ok();
         site.shell("timed history export moved").fails_with("is an old copy");
         assert_eq!(site.shell("timed --json history show").ok().json()["signing"], "disabled");
         assert!(site.shell("timed db verify").err.contains("is an old copy"));
         site.shell("timed db repair --delete-blocks").fails_with("is an old copy");
-        // Without a data directory, nothing keeps the old copy from being exported.
+        // On a machine without the data directory, nothing keeps the old copy from being exported.
         site.shell(
-            "cp -p disk/node/history old; timed history export --data-dir none --set validator.history_file=old stale",
+            "cp -p disk/node/history old; HOME=other timed history export --data-dir none --set validator.history_file=old stale",
         )
         .ok();
         site.shell("timed history import stale").fails_with("is an old copy");

@@ -5,8 +5,11 @@ use crate::outages::LONG_EPOCH;
 use std::fs::{File, read_to_string};
 use std::process::Command;
 use timecoin_harness::{NetworkDirectory, Node, Process, Ran, command, installed_path, run, text};
+use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 
-const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
+fn payee() -> String {
+    address_text(&Owner([7; 20]), NetworkKind::Testnet)
+}
 
 pub struct Site {
     pub witness: Node,
@@ -38,7 +41,7 @@ fn has_cache(environment: Environment) -> bool {
 impl Site {
     pub fn new(case: &Case) -> Self {
         let block_ms = if case.has_blocks { 300 } else { 600_000 };
-        let network = NetworkDirectory::with_blocks(case.validators, block_ms, LONG_EPOCH);
+        let network = NetworkDirectory::with_blocks(case.validators, block_ms, LONG_EPOCH).into_testnet();
         let witness = Node::start(network.timed("witness").arg("--set=rpc.cookie_file="));
         let others =
             (2..=case.validators).map(|number| witness.join(network.timed(&format!("node-{number}")))).collect();
@@ -67,12 +70,12 @@ impl Site {
         }
         shell.args(["bash", "-euc", &format!("cd \"$0\"; {script}"), text(&self.network.path(""))]);
         let programs = std::env::var("ACCIDENT_PROGRAMS").map(|dir| dir + ":").unwrap_or_default();
-        let temporary = match self.environment {
-            Environment::Terminal => self.network.path(""),
-            Environment::Service => tempfile::tempdir_in(self.network.path("")).unwrap().keep(),
-            Environment::Container => self.network.path("none"),
+        let home = match self.environment {
+            Environment::Terminal => self.network.path("home"),
+            // The home directory holds the node's files, and would be restored with them.
+            Environment::Service | Environment::Container => "/dev/null".into(),
         };
-        shell.env("TMPDIR", temporary).env("PATH", programs + &installed_path());
+        shell.env("HOME", home).env("TMPDIR", self.network.path("")).env("PATH", programs + &installed_path());
         shell.envs(["RPC", "METRICS", "WEB"].map(|server| (format!("TIMED_{server}__LISTEN"), "127.0.0.1:0")));
         shell.envs([
             ("TIMED_NETWORK__LISTEN", "/ip4/127.0.0.1/tcp/0"),
@@ -115,7 +118,7 @@ impl Site {
     /// Pays from a wallet without memory, which spends a coin again if the node has forgotten the first payment.
     pub fn pay(&self, node: &Node, amount: u8) -> Ran {
         let wallet = format!("--mnemonic-file mnemonic.txt --state-dir wallet-{amount}");
-        let paid = self.ask(node, &format!("{wallet} send {PAYEE} {amount} --wait 60"));
+        let paid = self.ask(node, &format!("{wallet} send {} {amount} --wait 60", payee()));
         if let Some(txid) = paid.out.lines().next() {
             // A sole validator waits for no connection, so the witness might learn of the payment only from a block.
             let payment = self.ask(node, &format!("getrawtransaction {txid}")).out;
@@ -126,7 +129,7 @@ impl Site {
 
     /// Returns the payee's final and pending money, in TIME.
     pub fn paid(&self, node: &Node) -> [u64; 2] {
-        let balance = self.ask(node, &format!("getbalance {PAYEE}")).ok().json();
+        let balance = self.ask(node, &format!("getbalance {}", payee())).ok().json();
         ["final", "pending"].map(|state| balance[state].as_u64().unwrap() / 100_000_000)
     }
 }

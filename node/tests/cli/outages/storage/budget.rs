@@ -66,8 +66,9 @@ fn a_node_with_a_budget_prunes_before_a_full_disk_stops_it_or_keeps_it_from_star
         return;
     }
     let chain = long_chain(Layout::Segments);
-    let fill =
-        format!("mount -o remount,size=$(($(stat -fc \"(%b - %f) * %S\" data) + {DISK_FREE_BYTES_MIN} - 200000)) data");
+    let leave =
+        |free_bytes: u64| format!("mount -o remount,size=$(($(stat -fc \"(%b - %f) * %S\" data) + {free_bytes})) data");
+    let fill = leave(DISK_FREE_BYTES_MIN - 200_000);
     let start = |then: &str| {
         let script = format!(
             "mkdir -p data; mount -t tmpfs -o size=3g disk data; cp -r ../node-1/data/. data; {then}; exec \"$@\""
@@ -75,20 +76,27 @@ fn a_node_with_a_budget_prunes_before_a_full_disk_stops_it_or_keeps_it_from_star
         let mut timed = chain.network.wrapped(&["unshare", "--mount", "sh", "-ec", &script, "sh"], NAME);
         Node::start(timed.arg("--set=node.prune=5GB"))
     };
-    let keeps_twelve_epochs = |node: &Node| {
-        let health = node.await_health(", to block ");
-        let first: u64 = health.split_once(", to block ").unwrap().1.lines().next().unwrap().parse().unwrap();
-        assert!((12 * EPOCH_BLOCKS..14 * EPOCH_BLOCKS).contains(&(node.height() + 1 - first)), "{health}");
-    };
+    // The third segment holds some of the last 12 epochs, so hiding its other blocks would free nothing.
+    let has_lost_two_segments = |node: &Node| node.await_health(", to block 2048\n");
 
     let node = start("true");
     node.await_health(", to the start of the network");
     chain.script(NAME, &format!("nsenter --mount --wd --target {} sh -ec '{fill}'", node.process.id()), 0);
-    chain.network.await_log(NAME, "the disk is low, so old blocks were removed");
-    keeps_twelve_epochs(&node);
+    chain.network.await_log(NAME, "old blocks were removed for good: blocks 1 to 2047;");
+    has_lost_two_segments(&node);
     node.stop("-TERM");
 
-    keeps_twelve_epochs(&start(&fill));
+    has_lost_two_segments(&start(&fill));
+
+    // Regression test: all but 12 epochs went at 1.9 GB, and for a start that was refused anyway.
+    let health = start(&leave(1_900_000_000)).await_health("free some space");
+    assert!(health.contains(", to the start of the network"), "{health}");
+    let refused = format!(
+        "mount -t tmpfs disk data; cp -r ../node-1/data/. data; {}; ! timed run --set node.prune=5GB; timed --json db stats",
+        leave(DISK_FREE_BYTES_MIN / 2)
+    );
+    let said = chain.script(NAME, &format!("unshare --mount sh -ec '{refused}'"), 0);
+    assert!(said.contains("free some space") && said.contains("\"first_block\":1,"), "{said}");
 
     // Regression test: the blocks went although they were on another disk, which freed nothing.
     let link = "cp -r data/blocks elsewhere; rm -r data/blocks; ln -s ../elsewhere data/blocks";

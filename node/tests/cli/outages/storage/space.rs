@@ -88,7 +88,6 @@ fn the_command_in_the_message_prunes_a_node_whose_disk_is_full_d_24() {
             format!("unshare --mount bash -ec \"{fill}; {script}\"")
         };
         let said = chain.script(NAME, &on_full_disk(START), 4);
-        let said = chain.script(NAME, &on_full_disk(&command_in(&said, "timed db prune")), 2);
         let prune = command_in(&said, "timed db prune");
         let said = chain.script(NAME, &on_full_disk(&format!("{prune} --json; timed db verify")), 0);
         let result: serde_json::Value = serde_json::Deserializer::from_str(&said).into_iter().next().unwrap().unwrap();
