@@ -193,7 +193,7 @@ impl OpenNotes {
     /// Stores the last signature, in a new file if the machine's has gone, as when a cache is cleaned.
     pub(super) fn renew(&mut self) {
         if let Some((path, file)) = &mut self.machine
-            && id_at(path) != file.0.metadata().ok().as_ref().and_then(file_id)
+            && (!path.exists() || id_at(path) != file.0.metadata().ok().as_ref().and_then(file_id))
             && let Some(new) = open(path).filter(|new| new.0.try_lock().is_ok())
         {
             *file = new;
