@@ -87,7 +87,8 @@ fn an_old_mainnet_needs_a_checkpoint_and_is_followed_through_a_change_of_validat
             == 2
     });
     until("the second validator signs", || {
-        net.call("masternodelist", json!([])).as_array().unwrap().iter().all(|it| it["silent"] != true)
+        let listed = net.call("masternodelist", json!([]));
+        listed.as_array().unwrap().iter().filter(|it| it["connected"] == true && it["silent"] != true).count() == 2
     });
     net.cli(&format!("{} bond 900000000 --validator-key net/node-2/validator.key", net.by(RICH))).ok();
     until("the new validator votes", || {
