@@ -84,21 +84,23 @@ async fn a_cluster_keeps_its_volumes_under_a_new_name_and_is_renewed_without_a_g
 #[ignore = "needs a container engine and root; .ci/run runs it"]
 async fn a_restore_after_an_accident_is_exposed_in_a_new_container_d_33() {
     let cluster = Cluster::new(support::timed().parent().unwrap());
-    cluster.compose(&["up", "--detach"]);
-    cluster.open("node-1").await;
+    cluster.compose(&["run", "--rm", "-T", "init"]);
     let on_volumes = |script: &str| {
         let mut shell = cluster.command("sh");
         let volumes = [("KEYS", cluster.volume("cluster-keys")), ("DATA", cluster.volume("cluster-data"))];
         run(shell.envs(volumes).args(["-ec", script]))
     };
+    // A devnet has no note.
+    on_volumes(r#"sed -i 's/^network = "devnet"/network = "testnet"/' $KEYS/cluster/*/genesis.toml"#);
+    cluster.compose(&["up", "--detach", "--no-deps", "node-1", "node-2", "node-3", "node-4"]);
+    cluster.open("node-1").await;
     let container = cluster.container("node-1");
     run(Command::new("docker").args(["pause", &container]));
     on_volumes("cp -a $KEYS/cluster/node-1 keys; cp -a $DATA/node-1 data");
     run(Command::new("docker").args(["unpause", &container]));
-    for service in ["node-1", "node-3"] {
-        cluster.open(service).await;
-    }
-    a_payment_through_one_node_is_final_at_another(&cluster).await;
+    let height = || cluster.compose(&["exec", "-T", "node-1", "time-cli", "getblockcount"]).parse::<u64>().unwrap();
+    let copied = height();
+    timecoin_harness::until("later signatures", || height() > copied + 2);
 
     run(Command::new("docker").args(["update", "--restart=no", &container]));
     on_volumes("rm -r $DATA/node-1");
