@@ -78,7 +78,7 @@ fn with_checks_of_the_key(block: &str) -> String {
     let is_same_key = format!(
         "{node} exec -T my-node timed keys | grep \"$(timed keys --validator-key validator.key | {public} || echo no key)\""
     );
-    if block.contains("cp my-node:/keys/validator.key") {
+    if block.contains("cp my-node:/keys/validator.key .") {
         return format!(
             "{block}{is_same_key}; test $(stat -c %a validator.key) = 600; rm validator.key
             {node} exec -T my-node timed config show | grep -c 'Berlin\\|ops@example.org' | grep -x 2"
