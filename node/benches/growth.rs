@@ -12,8 +12,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use sysinfo::{ProcessesToUpdate, System};
-use timecoin_node::node::{Node, NodeOptions};
-use timecoin_node::rpc::{Pages, RpcOptions};
+use timecoin_node::node::{Node, NodeBuilder};
+use timecoin_node::config::RpcConfig;
 use timecoin_node::store::{HistoryAt, create_history};
 use timecoin_protocol::address::{Owner, address_text};
 use timecoin_protocol::amount::Amount;
@@ -101,21 +101,10 @@ impl Bench {
         };
         let history_file = dir.join("validator.history");
         create_history(&HistoryAt { path: history_file.clone(), key: validator.public() }).unwrap();
-        let listen = ([127, 0, 0, 1], 0).into();
-        let options = NodeOptions {
-            validator_key: Some(validator),
-            history_file,
-            rpc: Some(RpcOptions {
-                listen,
-                cookie: None,
-                unsafe_methods: false,
-                allowed_hosts: vec![],
-                pages: Pages::default(),
-            }),
-            tuning: Tuning { pool_transactions_max: COINS, ..Tuning::default() },
-            ..NodeOptions::local(Arc::new(genesis), dir.join("data"), Keypair::generate_ed25519())
-        };
-        Self { node: Node::start(options).await.unwrap(), payer, spent: 0 }
+        let mut builder = NodeBuilder::local(Arc::new(genesis), dir.join("data"), Keypair::generate_ed25519());
+        builder.config.rpc = Some(RpcConfig::new(([127, 0, 0, 1], 0).into()));
+        builder.config.tuning = Tuning { pool_transactions_max: COINS, ..Tuning::default() };
+        Self { node: builder.validator(validator, history_file).start().await.unwrap(), payer, spent: 0 }
     }
 
     async fn grow(&mut self, what: &str, range: Range<usize>) {

@@ -6,7 +6,7 @@
 
 use super::failure::{Failure, Misuse};
 use crate::clock::date;
-use crate::config::{Description, GenesisFile, history_beside};
+use crate::config::{GenesisFile, history_beside};
 use crate::node::random_key;
 use crate::platform::make_public;
 use crate::store::{HistoryAt, create_history};
@@ -160,8 +160,8 @@ impl Devnet {
     }
 
     /// Returns everything that a node needs to join the network.
-    pub fn genesis_file(&self) -> Description {
-        GenesisFile { genesis: self.genesis.clone(), bootstrap: self.bootstrap.clone(), checkpoints: Vec::new() }.into()
+    pub fn genesis_file(&self) -> GenesisFile {
+        GenesisFile { bootstrap: self.bootstrap.clone(), ..GenesisFile::new(self.genesis.clone()) }
     }
 
     /// Writes genesis, phrase and keys into a directory.
@@ -216,7 +216,7 @@ impl Devnet {
 
 /// Writes a genesis file without overwriting an existing one. Unlike keys, it is world-readable,
 /// since it is meant to be shared.
-pub fn write_genesis(path: &Path, file: &Description) -> Result<(), Failure> {
+pub fn write_genesis(path: &Path, file: &GenesisFile) -> Result<(), Failure> {
     create_private(path, file.to_toml()?.as_bytes())?;
     make_public(path).map_err(|source| Failure::Io { action: "share", path: path.to_owned(), source })
 }

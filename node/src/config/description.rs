@@ -20,29 +20,13 @@ const WALLET: &str = "wallet";
 /// The genesis, and further texts by name. Unknown names are skipped, so later versions can add some.
 type Encoded = (Genesis, Vec<(String, String)>);
 
-/// The whole content of a genesis file, since [`GenesisFile`] cannot gain fields.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Description {
-    pub file: GenesisFile,
-    /// URL of the network's faucet. Not part of the genesis hash.
-    pub faucet: Option<String>,
-    /// URL of the network's wallet page. Not part of the genesis hash.
-    pub wallet: Option<String>,
-}
-
-impl From<GenesisFile> for Description {
-    fn from(file: GenesisFile) -> Self {
-        Self { file, faucet: None, wallet: None }
-    }
-}
-
-impl Description {
+impl GenesisFile {
     /// Returns the bytes for newcomers. They lack the checkpoints, for which a peer's word is not enough (T-2).
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let peers = self.file.bootstrap.iter().map(|address| (BOOTSTRAP.to_owned(), address.to_string()));
+        let peers = self.bootstrap.iter().map(|address| (BOOTSTRAP.to_owned(), address.to_string()));
         let faucet = self.faucet.iter().map(|url| (FAUCET.to_owned(), url.clone()));
         let wallet = self.wallet.iter().map(|url| (WALLET.to_owned(), url.clone()));
-        let encoded: Encoded = (self.file.genesis.clone(), peers.chain(faucet).chain(wallet).collect());
+        let encoded: Encoded = (self.genesis.clone(), peers.chain(faucet).chain(wallet).collect());
         encode(&encoded)
     }
 
@@ -61,23 +45,23 @@ impl Description {
         let bootstrap = named(BOOTSTRAP).filter_map(fetched_address).collect();
         let faucet = named(FAUCET).find_map(|text| faucet_url(text).ok());
         let wallet = named(WALLET).find_map(|text| read_page_url(text).ok());
-        Ok(Self { file: GenesisFile { genesis, bootstrap, checkpoints: Vec::new() }, faucet, wallet })
+        Ok(Self { bootstrap, faucet, wallet, ..Self::new(genesis) })
     }
 
     /// Adds bootstrap peers, except those that are listed already.
     pub(crate) fn add_peers(&mut self, addresses: impl IntoIterator<Item = Multiaddr>) {
         for address in addresses {
-            if !self.file.bootstrap.contains(&address) {
-                self.file.bootstrap.push(address);
+            if !self.bootstrap.contains(&address) {
+                self.bootstrap.push(address);
             }
         }
     }
 
     /// Returns the command that creates a node of this network.
     pub(crate) fn join_command(&self) -> String {
-        let peers: Vec<String> = self.file.bootstrap.iter().take(COMMAND_PEERS_MAX).map(ToString::to_string).collect();
+        let peers: Vec<String> = self.bootstrap.iter().take(COMMAND_PEERS_MAX).map(ToString::to_string).collect();
         let peers = if peers.is_empty() { "MULTIADDR".to_owned() } else { quoted(&peers.join(",")) };
-        format!("timed init --dir my-node --bootstrap {peers} --genesis-hash {}", self.file.genesis.hash())
+        format!("timed init --dir my-node --bootstrap {peers} --genesis-hash {}", self.genesis.hash())
     }
 }
 

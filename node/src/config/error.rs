@@ -200,9 +200,6 @@ pub enum ConfigError {
     /// Keys or values are wrong; all of them are listed.
     #[error("{}", lines(.0))]
     Problems(Vec<Problem>),
-    /// The layers could not be merged.
-    #[error("cannot merge the configuration: {0}")]
-    Merge(#[from] config::ConfigError),
     /// No public network has this name.
     #[error("there is no public network \"{name}\": {}", advice(.known))]
     UnknownNetwork {

@@ -2,7 +2,7 @@
 //! checkpoints. TOML, or JSON if the name ends in `.json`.
 
 use super::addresses::bootstrap_list;
-use super::description::{Description, faucet_url};
+use super::description::faucet_url;
 use super::error::{ConfigError, Fault};
 use super::parse::checkpoint;
 use libp2p::Multiaddr;
@@ -25,6 +25,10 @@ pub struct GenesisFile {
     pub bootstrap: Vec<Multiaddr>,
     /// Blocks known to be on the chain (T-2). Not part of the genesis hash.
     pub checkpoints: Vec<Checkpoint>,
+    /// URL of the network's faucet. Not part of the genesis hash.
+    pub faucet: Option<String>,
+    /// URL of the network's wallet page. Not part of the genesis hash.
+    pub wallet: Option<String>,
 }
 
 /// The keys of a genesis file, in the order in which they are written.
@@ -47,34 +51,17 @@ struct Fields {
 }
 
 impl GenesisFile {
+    /// Returns a file that has nothing besides `genesis`.
+    #[must_use]
+    pub const fn new(genesis: Genesis) -> Self {
+        Self { genesis, bootstrap: Vec::new(), checkpoints: Vec::new(), faucet: None, wallet: None }
+    }
+
     /// Reads a genesis file.
     ///
     /// # Errors
     /// The file is missing, cannot be read, or is not a genesis file.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        Description::read(path).map(|description| description.file)
-    }
-
-    /// Parses the TOML text of a genesis file.
-    ///
-    /// # Errors
-    /// Invalid TOML, or an invalid bootstrap address, checkpoint or URL.
-    pub fn from_toml(text: &str) -> Result<Self, String> {
-        Description::from_toml(text).map(|description| description.file)
-    }
-
-    /// Returns the TOML text of the file.
-    ///
-    /// # Errors
-    /// An amount or time is too large for TOML (above 2^63 - 1).
-    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
-        Description::from(self.clone()).to_toml()
-    }
-}
-
-impl Description {
-    /// Reads a genesis file.
-    pub(crate) fn read(path: &Path) -> Result<Self, ConfigError> {
         let text = read_text(path).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => ConfigError::NoGenesis(path.to_owned()),
             _ => ConfigError::GenesisUnreadable { path: path.to_owned(), source },
@@ -83,7 +70,7 @@ impl Description {
         parsed.map_err(|message| ConfigError::GenesisMalformed { path: path.to_owned(), message })
     }
 
-    pub(super) fn from_toml(text: &str) -> Result<Self, String> {
+    pub(crate) fn from_toml(text: &str) -> Result<Self, String> {
         Self::from_fields(parse_toml(text)?)
     }
 
@@ -94,23 +81,24 @@ impl Description {
 
     fn from_fields(fields: Fields) -> Result<Self, String> {
         let Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs } = fields;
-        let file = GenesisFile {
+        Ok(Self {
             genesis: Genesis { name, network, time_ms, params, outputs },
             bootstrap: parse_all("bootstrap", &bootstrap, bootstrap_list)?.concat(),
             checkpoints: parse_all("checkpoints", &checkpoints, checkpoint)?,
-        };
-        let faucet = faucet.as_deref().map(faucet_url).transpose().map_err(|why| format!("faucet: {why}"))?;
-        let wallet = wallet.as_deref().map(read_page_url).transpose().map_err(|why| format!("wallet: {why}"))?;
-        Ok(Self { file, faucet, wallet })
+            faucet: faucet.as_deref().map(faucet_url).transpose().map_err(|why| format!("faucet: {why}"))?,
+            wallet: wallet.as_deref().map(read_page_url).transpose().map_err(|why| format!("wallet: {why}"))?,
+        })
     }
 
-    /// Returns the text of the genesis file.
-    pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
-        let Genesis { name, network, time_ms, params, outputs } = self.file.genesis.clone();
-        let bootstrap = self.file.bootstrap.iter().map(ToString::to_string).collect();
-        let checkpoints = self.file.checkpoints.iter().map(ToString::to_string).collect();
-        let faucet = self.faucet.clone();
-        let wallet = self.wallet.clone();
+    /// Returns the TOML text of the file.
+    ///
+    /// # Errors
+    /// An amount or time is too large for TOML (above 2^63 - 1).
+    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+        let Self { genesis, bootstrap, checkpoints, faucet, wallet } = self.clone();
+        let Genesis { name, network, time_ms, params, outputs } = genesis;
+        let bootstrap = bootstrap.iter().map(ToString::to_string).collect();
+        let checkpoints = checkpoints.iter().map(ToString::to_string).collect();
         toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs })
     }
 }
@@ -148,7 +136,7 @@ mod tests {
     fn a_genesis_survives_toml_and_json_with_the_same_hash() {
         let directory = tempfile::tempdir().unwrap();
         let (as_toml, as_json) = (directory.path().join("g.toml"), directory.path().join("g.json"));
-        let file = GenesisFile { genesis: sample(), bootstrap: Vec::new(), checkpoints: Vec::new() };
+        let file = GenesisFile::new(sample());
         std::fs::write(&as_toml, file.to_toml().unwrap()).unwrap();
         std::fs::write(&as_json, serde_json::to_string(&sample()).unwrap()).unwrap();
         assert_eq!(read_genesis(&as_toml).unwrap().hash(), sample().hash());
@@ -158,7 +146,7 @@ mod tests {
     #[test]
     fn peers_and_checkpoints_travel_with_a_genesis_file_and_do_not_change_the_hash_t_2() {
         let checkpoints = vec![format!("7:{}:1700000007000", "ab".repeat(32)).parse().unwrap()];
-        let file = GenesisFile { genesis: sample(), bootstrap: vec![PEER.parse().unwrap()], checkpoints };
+        let file = GenesisFile { bootstrap: vec![PEER.parse().unwrap()], checkpoints, ..GenesisFile::new(sample()) };
         let read = GenesisFile::from_toml(&file.to_toml().unwrap()).unwrap();
         assert_eq!(read, file);
         assert_eq!(read.genesis.hash(), sample().hash());
@@ -166,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_bootstrap_address_without_a_peer_id_is_refused() {
-        let file = GenesisFile { genesis: sample(), bootstrap: vec![PEER.parse().unwrap()], checkpoints: Vec::new() };
+        let file = GenesisFile { bootstrap: vec![PEER.parse().unwrap()], ..GenesisFile::new(sample()) };
         let text = file.to_toml().unwrap().replace(PEER, "/ip4/192.0.2.1/tcp/24100");
         let error = GenesisFile::from_toml(&text).unwrap_err();
         assert!(error.contains("must end with the peer's id"), "{error}");
@@ -175,7 +163,7 @@ mod tests {
     #[test]
     fn a_pasted_list_of_bootstrap_addresses_is_read() {
         let peer: Multiaddr = PEER.parse().unwrap();
-        let file = GenesisFile { genesis: sample(), bootstrap: vec![peer.clone()], checkpoints: Vec::new() };
+        let file = GenesisFile { bootstrap: vec![peer.clone()], ..GenesisFile::new(sample()) };
         let text = file.to_toml().unwrap().replace(PEER, &format!(" {PEER}/, {PEER}"));
         assert_eq!(GenesisFile::from_toml(&text).unwrap().bootstrap, [peer.clone(), peer]);
     }

@@ -1,6 +1,6 @@
-//! All configuration keys and their types, with suggestions for misspelled names.
+//! The type of a configuration key, and suggestions for misspelled names.
 
-use crate::bounds::{PEERS_SETTING_MAX, PEERS_WANTED};
+use super::settings::KEYS;
 
 /// The type of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,68 +58,6 @@ impl Key {
 /// Prefix of configuration variables in the environment. Unknown variables with this prefix are
 /// errors.
 pub const ENVIRONMENT_PREFIX: &str = "TIMED_";
-
-const fn text(name: &'static str) -> Key {
-    Key { name, kind: Kind::Text }
-}
-
-const fn list(name: &'static str) -> Key {
-    Key { name, kind: Kind::List }
-}
-
-const fn switch(name: &'static str) -> Key {
-    Key { name, kind: Kind::Switch }
-}
-
-const fn number(name: &'static str, min: u64, max: u64) -> Key {
-    Key { name, kind: Kind::Number { min, max } }
-}
-
-/// All keys, in the order of the default file.
-pub const KEYS: &[Key] = &[
-    text("node.data_dir"),
-    text("node.genesis"),
-    text("node.key_file"),
-    switch("node.archive"),
-    number("node.keep_epochs", 0, 1_000_000_000),
-    text("node.prune"),
-    list("network.listen"),
-    list("network.bootstrap"),
-    list("network.external"),
-    list("network.reserved"),
-    switch("network.reserved_only"),
-    number("network.peers_max", PEERS_WANTED as u64, PEERS_SETTING_MAX as u64),
-    list("network.checkpoints"),
-    text("validator.key_file"),
-    text("validator.history_file"),
-    text("validator.name"),
-    text("validator.contact"),
-    switch("rpc.enabled"),
-    text("rpc.listen"),
-    text("rpc.cookie_file"),
-    text("rpc.credentials_file"),
-    switch("rpc.unsafe_methods"),
-    list("rpc.allowed_hosts"),
-    list("rpc.allowed_origins"),
-    switch("rpc.origins_may_send"),
-    text("rpc.public_listen"),
-    list("rpc.public_proxies"),
-    number("rpc.public_points_per_second", 10, 1_000_000),
-    switch("metrics.enabled"),
-    text("metrics.listen"),
-    list("metrics.watch"),
-    switch("web.enabled"),
-    text("web.listen"),
-    list("web.allowed_hosts"),
-    number("consensus.vote_interval_ms", 1, 1_000),
-    number("consensus.propose_timeout_ms", 50, 60_000),
-    number("consensus.vote_timeout_ms", 50, 60_000),
-    number("consensus.rules_max", 0, 1_000_000),
-    number("mempool.transactions_max", 100, 10_000_000),
-    number("mempool.bytes_max", 1_000_000, 64_000_000_000),
-    text("log.level"),
-    text("log.format"),
-];
 
 /// Returns the key of this name.
 #[must_use]

@@ -35,17 +35,6 @@ impl Value {
     }
 }
 
-impl From<Value> for config::ValueKind {
-    fn from(value: Value) -> Self {
-        match value {
-            Value::Text(text) => Self::String(text),
-            Value::List(items) => items.into(),
-            Value::Switch(on) => Self::Boolean(on),
-            Value::Number(number) => Self::U64(number),
-        }
-    }
-}
-
 /// One key set by a layer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -133,7 +122,7 @@ pub(super) fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
 }
 
 fn is_section(name: &str) -> bool {
-    super::keys::KEYS.iter().any(|key| key.name.split('.').next() == Some(name))
+    super::KEYS.iter().any(|key| key.name.split('.').next() == Some(name))
 }
 
 fn line_of(text: &str, offset: usize) -> usize {

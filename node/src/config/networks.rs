@@ -1,39 +1,21 @@
 //! Public networks, whose genesis files are part of this program.
 
-use super::description::Description;
 use super::error::ConfigError;
 use super::genesis::GenesisFile;
 use timecoin_client::networks::PUBLIC_NETWORKS;
-use timecoin_protocol::genesis::Genesis;
-use timecoin_protocol::hash::GenesisHash;
 
 /// Returns the genesis file of a public network.
-///
-/// # Errors
-/// [`ConfigError::UnknownNetwork`] if no public network has this name.
-pub fn public_network(name: &str) -> Result<GenesisFile, ConfigError> {
-    public_description(name).map(|description| description.file)
-}
-
-/// Like [`public_network`], with the faucet.
-pub(crate) fn public_description(name: &str) -> Result<Description, ConfigError> {
+pub(crate) fn public_network(name: &str) -> Result<GenesisFile, ConfigError> {
     find(PUBLIC_NETWORKS, name)
 }
 
-/// Returns the genesis description of a public network.
-#[must_use]
-pub fn public_genesis(hash: &GenesisHash) -> Option<Genesis> {
-    let mut networks = PUBLIC_NETWORKS.iter().filter_map(|(name, _)| public_network(name).ok());
-    networks.find(|file| file.genesis.hash() == *hash).map(|file| file.genesis)
-}
-
-fn find(networks: &[(&str, &str)], name: &str) -> Result<Description, ConfigError> {
+fn find(networks: &[(&str, &str)], name: &str) -> Result<GenesisFile, ConfigError> {
     let Some((_, text)) = networks.iter().find(|(known, _)| *known == name) else {
         let known = networks.iter().map(|(known, _)| (*known).to_owned()).collect();
         return Err(ConfigError::UnknownNetwork { name: name.to_owned(), known });
     };
     let path = format!("config/networks/{name}.toml").into();
-    Description::from_toml(text).map_err(|message| ConfigError::GenesisMalformed { path, message })
+    GenesisFile::from_toml(text).map_err(|message| ConfigError::GenesisMalformed { path, message })
 }
 
 #[cfg(test)]
@@ -47,7 +29,7 @@ mod tests {
     #[test]
     fn a_network_is_found_by_its_name() {
         let networks = [("other", ""), ("riverside", RIVERSIDE)];
-        let file = find(&networks, "riverside").unwrap().file;
+        let file = find(&networks, "riverside").unwrap();
         assert_eq!(file.genesis.name, "riverside");
         assert_eq!(file.bootstrap.len(), 4);
         timecoin_protocol::ledger::genesis_state(&file.genesis).unwrap();

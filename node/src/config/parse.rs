@@ -2,15 +2,13 @@
 //! Reports all problems at once.
 
 use super::addresses::{bootstrap_address, external_address, listen_address, peer_address, split_list};
+use super::checked::{LogConfig, NodeConfig, PublicRpcConfig, RpcConfig, WebConfig, history_beside};
 use super::error::{ConfigError, Fault, Origin, Problem};
-use super::layers::Value;
 use super::load::Effective;
 use super::profile::{CONTACT_FORMAT, NAME_FORMAT, Profile, is_contact, is_name};
 use super::retention::{Retention, SIZE_FORMAT, size_bytes};
-use super::settings::RpcSection;
 use super::values::{WatchedValidator, host_name, watched_validator, web_origin};
-use crate::bounds::{EPOCHS_KEPT_MIN, PEERS_MAX};
-use crate::platform::with_suffix;
+use crate::bounds::EPOCHS_KEPT_MIN;
 use ipnet::IpNet;
 use libp2p::Multiaddr;
 use std::collections::HashSet;
@@ -20,100 +18,6 @@ use timecoin_client::text::clean_text;
 use timecoin_protocol::engine::Tuning;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::trust::Checkpoint;
-
-/// A configuration validated as far as possible without file or network access.
-#[derive(Clone, Debug)]
-pub struct NodeConfig {
-    /// Directory of the database.
-    pub data_dir: PathBuf,
-    /// The genesis file.
-    pub genesis: PathBuf,
-    /// File of the key behind the peer id.
-    pub node_key_file: PathBuf,
-    /// File of the validator key; `None` for a node that only follows.
-    pub validator_key_file: Option<PathBuf>,
-    /// File of its vote history, if there is a validator key.
-    pub history_file: Option<PathBuf>,
-    /// Whether to fetch all blocks from genesis on.
-    pub archive: bool,
-    /// Number of epochs of blocks to keep, or `None` for all.
-    pub keep_epochs: Option<u64>,
-    /// Addresses to listen on.
-    pub listen: Vec<Multiaddr>,
-    /// Peers to join through.
-    pub bootstrap: Vec<Multiaddr>,
-    /// Addresses to announce.
-    pub external: Vec<Multiaddr>,
-    /// Blocks that are known to be on the chain.
-    pub checkpoints: Vec<Checkpoint>,
-    /// JSON-RPC settings, if enabled.
-    pub rpc: Option<RpcConfig>,
-    /// Address of the metrics server, if enabled.
-    pub metrics: Option<SocketAddr>,
-    /// Validators that metrics and log report on.
-    pub watch: Vec<WatchedValidator>,
-    /// Block explorer settings, if enabled.
-    pub web: Option<WebConfig>,
-    /// The engine's local timeouts and limits.
-    pub tuning: Tuning,
-    /// Logging settings.
-    pub log: LogConfig,
-}
-
-/// Returns the default path of a vote history: the key file's path plus `.history`.
-#[must_use]
-pub fn history_beside(key_file: &Path) -> PathBuf {
-    with_suffix(key_file, ".history")
-}
-
-/// Settings of the JSON-RPC server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RpcConfig {
-    /// Listening address.
-    pub listen: SocketAddr,
-    /// Cookie file, or `None` to disable authentication.
-    pub cookie: Option<PathBuf>,
-    /// Whether methods that change the node are allowed.
-    pub unsafe_methods: bool,
-    /// Additional allowed host names.
-    pub allowed_hosts: Vec<String>,
-    /// Origins of web pages that may read, without a password.
-    pub allowed_origins: Vec<String>,
-    /// Whether the allowed origins may also send signed payments.
-    pub origins_may_send: bool,
-}
-
-/// Settings of the block explorer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WebConfig {
-    /// Listening address.
-    pub listen: SocketAddr,
-    /// Additional allowed host names.
-    pub allowed_hosts: Vec<String>,
-}
-
-/// Log filter and format.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogConfig {
-    /// Directives of tracing's `EnvFilter`.
-    pub filter: String,
-    /// One JSON object for each line, instead of text.
-    pub json: bool,
-}
-
-impl LogConfig {
-    /// Creates log settings with the given filter.
-    ///
-    /// # Errors
-    /// [`Fault::LogLevel`]: not a level or filter.
-    pub fn new(filter: &str, json: bool) -> Result<Self, Fault> {
-        if is_filter(filter) {
-            Ok(Self { filter: filter.to_owned(), json })
-        } else {
-            Err(Fault::LogLevel(filter.to_owned()))
-        }
-    }
-}
 
 /// Collects problems while values are parsed.
 struct Checker<'a> {
@@ -128,72 +32,19 @@ struct Checker<'a> {
 pub fn parse(effective: &Effective) -> Result<NodeConfig, ConfigError> {
     let mut checker = Checker { effective, problems: Vec::new() };
     let config = checker.node_config();
-    checker.peer_policy();
-    checker.retention();
-    checker.profile();
-    let public = checker.rpc_access().public.map(|public| public.listen);
-    for (key, fault) in super::ports::overlaps(&config, public) {
+    for (key, fault) in super::ports::overlaps(&config) {
         checker.fault(key, fault);
     }
     if checker.problems.is_empty() { Ok(config) } else { Err(ConfigError::Problems(checker.problems)) }
 }
 
-/// The settings of peers that [`NodeConfig`] cannot gain.
-#[derive(Clone, Debug)]
-pub(crate) struct PeerPolicy {
-    /// Addresses of the reserved peers, each with its peer id (N-41).
-    pub(crate) reserved: Vec<Multiaddr>,
-    /// Whether the node connects to no other peers.
-    pub(crate) is_reserved_only: bool,
-    /// Maximum number of peers besides validators and reserved peers (N-19).
-    pub(crate) peers_max: usize,
-}
-
-impl Default for PeerPolicy {
+impl Default for NodeConfig {
     fn default() -> Self {
-        Self { reserved: Vec::new(), is_reserved_only: false, peers_max: PEERS_MAX }
+        Checker { effective: &Effective::merge(None, []), problems: Vec::new() }.node_config()
     }
 }
 
-/// Returns the settings of peers in a configuration that [`parse`] accepts.
-pub(crate) fn peer_policy(effective: &Effective) -> PeerPolicy {
-    Checker { effective, problems: Vec::new() }.peer_policy()
-}
-
-/// The settings of RPC that [`RpcConfig`] cannot gain.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RpcAccess {
-    /// The file with fixed credentials.
-    pub(crate) credentials_file: Option<PathBuf>,
-    /// The public endpoint.
-    pub(crate) public: Option<PublicRpcConfig>,
-}
-
-/// The settings of the public endpoint.
-#[derive(Clone, Debug)]
-pub(crate) struct PublicRpcConfig {
-    pub(crate) listen: SocketAddr,
-    /// Proxies whose `X-Forwarded-For` is believed.
-    pub(crate) proxies: Vec<IpNet>,
-    pub(crate) points_per_second: u32,
-}
-
-/// Returns the further settings of RPC in a configuration that [`parse`] accepts.
-pub(crate) fn rpc_access(effective: &Effective) -> RpcAccess {
-    Checker { effective, problems: Vec::new() }.rpc_access()
-}
-
-/// Returns the limit on old blocks in a configuration that [`parse`] accepts, or `None` if all stay.
-pub(crate) fn retention(effective: &Effective) -> Option<Retention> {
-    Checker { effective, problems: Vec::new() }.retention()
-}
-
-/// Returns the validator's name and contact in a configuration that [`parse`] accepts, if it has any.
-pub(crate) fn profile(effective: &Effective) -> Option<Profile> {
-    Checker { effective, problems: Vec::new() }.profile()
-}
-
-impl<'a> Checker<'a> {
+impl Checker<'_> {
     fn wrong_kind(&mut self, key: &'static str, expected: &'static str, text: &str) {
         let origin = self.effective.origin(key);
         self.problems.push(Problem::WrongKind { origin, key, expected, found: format!("{text:?}") });
@@ -201,10 +52,14 @@ impl<'a> Checker<'a> {
 
     fn retention(&mut self) -> Option<Retention> {
         let node = &self.effective.settings.node;
-        let text = self.added_text("node.prune");
-        let budget = text.and_then(size_bytes).map(Retention::Bytes);
-        if let (Some(text), None) = (text, budget) {
-            self.wrong_kind("node.prune", SIZE_FORMAT, text);
+        if (1..EPOCHS_KEPT_MIN).contains(&node.keep_epochs) {
+            self.fault("node.keep_epochs", Fault::TooFewEpochs(node.keep_epochs));
+        } else if node.keep_epochs > 0 && node.archive {
+            self.fault("node.keep_epochs", Fault::RemovesArchive);
+        }
+        let budget = size_bytes(&node.prune).map(Retention::Bytes);
+        if budget.is_none() && !node.prune.is_empty() {
+            self.wrong_kind("node.prune", SIZE_FORMAT, &node.prune);
         }
         // `timed init` writes a budget by itself, so either of the other settings is the operator's choice.
         match node.keep_epochs {
@@ -215,39 +70,31 @@ impl<'a> Checker<'a> {
     }
 
     fn profile(&mut self) -> Option<Profile> {
-        let mut part = |key, is_valid: fn(&str) -> bool, expected| {
-            let text = clean_text(self.added_text(key).unwrap_or_default());
+        let section = &self.effective.settings.validator;
+        let mut part = |key, text: &str, is_valid: fn(&str) -> bool, expected| {
+            let text = clean_text(text);
             if !is_valid(text) {
                 self.wrong_kind(key, expected, text);
             }
             text.to_owned()
         };
-        let name = part("validator.name", is_name, NAME_FORMAT);
-        let contact = part("validator.contact", is_contact, CONTACT_FORMAT);
+        let name = part("validator.name", &section.name, is_name, NAME_FORMAT);
+        let contact = part("validator.contact", &section.contact, is_contact, CONTACT_FORMAT);
         Profile { name, contact }.checked()
     }
 
-    /// Returns the text of a key that [`Settings`](super::Settings) lacks, unless it is empty.
-    fn added_text(&self, key: &str) -> Option<&'a str> {
-        let Value::Text(text) = self.effective.added(key)? else { return None };
-        Some(text.as_str()).filter(|text| !text.is_empty())
-    }
-
-    fn rpc_access(&mut self) -> RpcAccess {
-        let credentials_file =
-            self.added_text("rpc.credentials_file").map(|text| self.path("rpc.credentials_file", text));
-        let listen = self.added_text("rpc.public_listen").and_then(|text| self.socket("rpc.public_listen", text));
-        let proxies = self.proxies("rpc.public_proxies");
-        let points_per_second = match self.effective.added("rpc.public_points_per_second") {
-            Some(Value::Number(points)) => u32::try_from(*points).unwrap_or(u32::MAX),
-            _ => u32::MAX,
+    fn public_rpc(&mut self) -> Option<PublicRpcConfig> {
+        let section = &self.effective.settings.rpc;
+        let listen = match section.public_listen.as_str() {
+            "" => None,
+            text => self.socket("rpc.public_listen", text),
         };
-        let public = listen.map(|listen| PublicRpcConfig { listen, proxies, points_per_second });
-        if self.effective.settings.rpc.enabled { RpcAccess { credentials_file, public } } else { RpcAccess::default() }
+        let proxies = self.proxies("rpc.public_proxies", &section.public_proxies);
+        let points_per_second = u32::try_from(section.public_points_per_second).unwrap_or(u32::MAX);
+        section.enabled.then_some(PublicRpcConfig { listen: listen?, proxies, points_per_second })
     }
 
-    fn proxies(&mut self, key: &'static str) -> Vec<IpNet> {
-        let Some(Value::List(texts)) = self.effective.added(key) else { return Vec::new() };
+    fn proxies(&mut self, key: &'static str, texts: &[String]) -> Vec<IpNet> {
         let mut ranges = Vec::new();
         for text in texts.iter().flat_map(|text| split_list(text)) {
             let single = text.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical().into());
@@ -259,22 +106,15 @@ impl<'a> Checker<'a> {
         ranges
     }
 
-    fn peer_policy(&mut self) -> PeerPolicy {
-        let mut policy = PeerPolicy::default();
-        if let Some(Value::Number(peers)) = self.effective.added("network.peers_max") {
-            policy.peers_max = usize::try_from(*peers).unwrap_or(PEERS_MAX);
+    fn reserved(&mut self) -> Vec<Multiaddr> {
+        let section = &self.effective.settings.network;
+        if section.reserved_only && section.reserved.iter().all(|text| split_list(text).is_empty()) {
+            // The origin is that of the switch, which is the key that the operator has set.
+            let origin = self.effective.origin("network.reserved_only");
+            let key = "network.reserved (needed for network.reserved_only)";
+            self.problems.push(Problem::Unusable { origin, key, why: Fault::Empty });
         }
-        policy.is_reserved_only = self.effective.added("network.reserved_only") == Some(&Value::Switch(true));
-        if let Some(Value::List(texts)) = self.effective.added("network.reserved") {
-            policy.reserved = self.addresses("network.reserved", texts, peer_address);
-            if policy.is_reserved_only && texts.iter().all(|text| split_list(text).is_empty()) {
-                // The origin is that of the switch, which is the key that the operator has set.
-                let origin = self.effective.origin("network.reserved_only");
-                let key = "network.reserved (needed for network.reserved_only)";
-                self.problems.push(Problem::Unusable { origin, key, why: Fault::Empty });
-            }
-        }
-        policy
+        self.addresses("network.reserved", &section.reserved, peer_address)
     }
 
     fn fault(&mut self, key: &'static str, why: Fault) {
@@ -284,8 +124,7 @@ impl<'a> Checker<'a> {
     fn node_config(&mut self) -> NodeConfig {
         let settings = &self.effective.settings;
         let data_dir = self.path("node.data_dir", &settings.node.data_dir);
-        let validator = &settings.validator.key_file;
-        let validator_key_file = (!validator.is_empty()).then(|| self.path("validator.key_file", validator));
+        let validator_key_file = self.optional_path("validator.key_file", &settings.validator.key_file);
         let history = &settings.validator.history_file;
         let history_file = validator_key_file.as_deref().map(|key_file| match history.as_str() {
             "" => history_beside(key_file),
@@ -300,12 +139,17 @@ impl<'a> Checker<'a> {
             validator_key_file,
             history_file,
             archive: settings.node.archive,
-            keep_epochs: self.keep_epochs(settings.node.keep_epochs, settings.node.archive),
+            retention: self.retention(),
+            profile: self.profile(),
             listen: self.listen(&settings.network.listen),
             bootstrap: self.addresses("network.bootstrap", &settings.network.bootstrap, bootstrap_address),
             external: self.addresses("network.external", &settings.network.external, external_address),
+            reserved: self.reserved(),
+            is_reserved_only: settings.network.reserved_only,
+            peers_max: usize::try_from(settings.network.peers_max).unwrap_or(usize::MAX),
             checkpoints: self.list("network.checkpoints", &settings.network.checkpoints, checkpoint),
             rpc: self.rpc(&data_dir),
+            public_rpc: self.public_rpc(),
             metrics: self.metrics(),
             watch: self.watch(&settings.metrics.watch),
             web: self.web(),
@@ -315,23 +159,18 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn keep_epochs(&mut self, epochs: u64, archive: bool) -> Option<u64> {
-        if (1..EPOCHS_KEPT_MIN).contains(&epochs) {
-            self.fault("node.keep_epochs", Fault::TooFewEpochs(epochs));
-        } else if epochs > 0 && archive {
-            self.fault("node.keep_epochs", Fault::RemovesArchive);
-        }
-        (epochs > 0).then_some(epochs)
+    fn optional_path(&mut self, key: &'static str, text: &str) -> Option<PathBuf> {
+        (!text.is_empty()).then(|| self.path(key, text))
     }
 
     /// Resolves a path: relative to the configuration file if set there, and to the working
     /// directory otherwise.
     fn path(&mut self, key: &'static str, text: &str) -> PathBuf {
         let base = match self.effective.origin(key) {
-            Origin::Default | Origin::File { .. } => &self.effective.directory,
-            Origin::Environment { .. } | Origin::Flag { .. } => Path::new(""),
+            Origin::Default | Origin::File { .. } => self.effective.file.as_deref().and_then(Path::parent),
+            Origin::Environment { .. } | Origin::Flag { .. } => None,
         };
-        self.path_in(base, key, text)
+        self.path_in(base.unwrap_or(Path::new("")), key, text)
     }
 
     fn path_in(&mut self, base: &Path, key: &'static str, text: &str) -> PathBuf {
@@ -384,21 +223,21 @@ impl<'a> Checker<'a> {
         let listen = self.socket("rpc.listen", &section.listen)?;
         let cookie =
             (!section.cookie_file.is_empty()).then(|| self.path_in(data_dir, "rpc.cookie_file", &section.cookie_file));
-        let has_password = cookie.is_some() || self.added_text("rpc.credentials_file").is_some();
-        if section.enabled && !has_password && !listen.ip().is_loopback() {
+        let credentials_file = self.optional_path("rpc.credentials_file", &section.credentials_file);
+        if section.enabled && cookie.is_none() && credentials_file.is_none() && !listen.ip().is_loopback() {
             self.fault("rpc.listen", Fault::OpenRpc(listen));
         }
-        let RpcSection { unsafe_methods, origins_may_send, .. } = *section;
-        let allowed_hosts = self.list("rpc.allowed_hosts", &section.allowed_hosts, host_name);
-        let allowed_origins = self.list("rpc.allowed_origins", &section.allowed_origins, web_origin);
-        section.enabled.then_some(RpcConfig {
+        let config = RpcConfig {
             listen,
             cookie,
-            unsafe_methods,
-            allowed_hosts,
-            allowed_origins,
-            origins_may_send,
-        })
+            credentials_file,
+            may_be_open: false,
+            unsafe_methods: section.unsafe_methods,
+            allowed_hosts: self.list("rpc.allowed_hosts", &section.allowed_hosts, host_name),
+            allowed_origins: self.list("rpc.allowed_origins", &section.allowed_origins, web_origin),
+            origins_may_send: section.origins_may_send,
+        };
+        section.enabled.then_some(config)
     }
 
     fn metrics(&mut self) -> Option<SocketAddr> {
@@ -436,7 +275,7 @@ impl<'a> Checker<'a> {
             vote_interval_ms: section.vote_interval_ms,
             propose_timeout_ms: section.propose_timeout_ms,
             vote_timeout_ms: section.vote_timeout_ms,
-            rules_max: RuleSet::new(section.rules_max).unwrap_or(RuleSet::NEWEST),
+            rules_max: u32::try_from(section.rules_max).ok().and_then(RuleSet::new).unwrap_or(RuleSet::NEWEST),
             ..Tuning::default()
         }
     }
@@ -455,7 +294,7 @@ impl<'a> Checker<'a> {
 
 /// Returns whether all directives are valid. `EnvFilter` alone would take a misspelled level for a
 /// module name.
-fn is_filter(text: &str) -> bool {
+pub(super) fn is_filter(text: &str) -> bool {
     let is_level = |level: &str| matches!(level, "off" | "error" | "warn" | "info" | "debug" | "trace");
     let is_directive = |directive: &str| match directive.rsplit_once('=') {
         Some((target, level)) => !target.is_empty() && is_level(level),

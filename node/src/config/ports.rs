@@ -1,7 +1,6 @@
 //! The ports of a node: those that overlap, and those that it also opens on IPv6.
 
-use super::error::Fault;
-use super::parse::NodeConfig;
+use super::{Fault, NodeConfig};
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -44,12 +43,12 @@ impl Listener {
 }
 
 /// Returns each key whose address overlaps with an earlier one.
-pub(super) fn overlaps(config: &NodeConfig, public_rpc: Option<SocketAddr>) -> Vec<(&'static str, Fault)> {
+pub(super) fn overlaps(config: &NodeConfig) -> Vec<(&'static str, Fault)> {
     let servers = [
         ("rpc.listen", config.rpc.as_ref().map(|rpc| rpc.listen)),
         ("metrics.listen", config.metrics),
         ("web.listen", config.web.as_ref().map(|web| web.listen)),
-        ("rpc.public_listen", public_rpc),
+        ("rpc.public_listen", config.public_rpc.as_ref().map(|public| public.listen)),
     ];
     let servers =
         servers.into_iter().filter_map(|(key, address)| Some(Listener { key, address: address?, is_udp: false }));

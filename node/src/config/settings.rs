@@ -1,225 +1,110 @@
-//! The raw configuration, with one struct per section of the file.
-//!
-//! Unset keys take their `Default` value. [`NodeConfig`](super::NodeConfig) is the validated form.
+//! The keys of the configuration file, with their types. `config/default.toml` has their meanings and defaults, and
+//! [`NodeConfig`](super::NodeConfig) is their checked form.
 
-use serde::{Deserialize, Serialize};
-use timecoin_protocol::engine::Tuning;
+use super::keys::{Key, Kind};
+use super::layers::Value;
+use crate::bounds::{PEERS_SETTING_MAX, PEERS_WANTED};
 
-/// All sections.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Settings {
-    /// `[node]`
-    pub node: NodeSection,
-    /// `[network]`
-    pub network: NetworkSection,
-    /// `[validator]`
-    pub validator: ValidatorSection,
-    /// `[rpc]`
-    pub rpc: RpcSection,
-    /// `[metrics]`
-    pub metrics: MetricsSection,
-    /// `[web]`
-    pub web: WebSection,
-    /// `[consensus]`
-    pub consensus: ConsensusSection,
-    /// `[mempool]`
-    pub mempool: MempoolSection,
-    /// `[log]`
-    pub log: LogSection,
-}
+type Text = String;
+type List = Vec<String>;
+type Switch = bool;
+type Number = u64;
 
-/// Files of the node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct NodeSection {
-    /// Directory of the database.
-    pub data_dir: String,
-    /// The genesis file, TOML or JSON.
-    pub genesis: String,
-    /// File of the key behind the peer id.
-    pub key_file: String,
-    /// Whether to fetch all blocks from genesis on.
-    pub archive: bool,
-    /// Number of epochs of blocks to keep; 0 keeps all.
-    pub keep_epochs: u64,
-}
-
-impl Default for NodeSection {
-    fn default() -> Self {
-        Self {
-            data_dir: "data".into(),
-            genesis: "genesis.toml".into(),
-            key_file: "node.key".into(),
-            archive: false,
-            keep_epochs: 0,
+/// Defines [`Settings`] and [`KEYS`] from one list, so that a field and its key cannot differ.
+macro_rules! settings {
+    ($($section:ident: $Section:ident { $($key:ident: $kind:ident $(($min:expr, $max:expr))?,)* })*) => {
+        /// The value of each key, by section.
+        #[derive(Clone, Debug, Default)]
+        pub(crate) struct Settings {
+            $(pub $section: $Section,)*
         }
-    }
-}
 
-/// Peer-to-peer settings.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct NetworkSection {
-    /// Multiaddrs to listen on.
-    pub listen: Vec<String>,
-    /// Multiaddrs of peers to join through.
-    pub bootstrap: Vec<String>,
-    /// Multiaddrs to announce in place of those listened on.
-    pub external: Vec<String>,
-    /// Blocks that are known to be on the chain: `height:hash:time_ms`.
-    pub checkpoints: Vec<String>,
-}
+        $(
+            #[derive(Clone, Debug, Default)]
+            pub(crate) struct $Section {
+                $(pub $key: $kind,)*
+            }
+        )*
 
-impl Default for NetworkSection {
-    fn default() -> Self {
-        Self {
-            listen: vec!["/ip4/0.0.0.0/tcp/24100".into(), "/ip4/0.0.0.0/udp/24100/quic-v1".into()],
-            bootstrap: Vec::new(),
-            external: Vec::new(),
-            checkpoints: Vec::new(),
+        /// All keys, in the order of the default file.
+        pub const KEYS: &[Key] = &[$($(Key {
+            name: concat!(stringify!($section), ".", stringify!($key)),
+            kind: Kind::$kind $({ min: $min, max: $max })?,
+        },)*)*];
+
+        impl Settings {
+            /// Sets a key to a value of its kind.
+            pub(super) fn set(&mut self, key: &Key, value: Value) {
+                match (key.name, value) {
+                    $($((concat!(stringify!($section), ".", stringify!($key)), Value::$kind(value)) => {
+                        self.$section.$key = value;
+                    })*)*
+                    (name, value) => unreachable!("the layers have let {value:?} pass for {name}"),
+                }
+            }
         }
+    };
+}
+
+settings! {
+    node: NodeSection {
+        data_dir: Text,
+        genesis: Text,
+        key_file: Text,
+        archive: Switch,
+        keep_epochs: Number(0, 1_000_000_000),
+        prune: Text,
     }
-}
-
-/// The validator key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ValidatorSection {
-    /// File of the key that votes; empty for a node that only follows.
-    pub key_file: String,
-    /// Vote history file; empty to keep it beside the key.
-    pub history_file: String,
-}
-
-/// JSON-RPC.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RpcSection {
-    /// Whether the server is enabled.
-    pub enabled: bool,
-    /// Address and port.
-    pub listen: String,
-    /// Cookie file, in the data directory; empty for no authentication.
-    pub cookie_file: String,
-    /// Whether methods that change the node are allowed.
-    pub unsafe_methods: bool,
-    /// Additional host names that clients may use.
-    pub allowed_hosts: Vec<String>,
-    /// Origins of web pages that may read, without a password.
-    pub allowed_origins: Vec<String>,
-    /// Whether the allowed origins may also send signed payments.
-    pub origins_may_send: bool,
-}
-
-impl Default for RpcSection {
-    fn default() -> Self {
-        Self {
-            enabled: true,
-            listen: "127.0.0.1:24101".into(),
-            cookie_file: "rpc.cookie".into(),
-            unsafe_methods: false,
-            allowed_hosts: Vec::new(),
-            allowed_origins: Vec::new(),
-            origins_may_send: false,
-        }
+    network: NetworkSection {
+        listen: List,
+        bootstrap: List,
+        external: List,
+        reserved: List,
+        reserved_only: Switch,
+        peers_max: Number(PEERS_WANTED as u64, PEERS_SETTING_MAX as u64),
+        checkpoints: List,
     }
-}
-
-/// Metrics and health.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct MetricsSection {
-    /// Whether the server is enabled.
-    pub enabled: bool,
-    /// Address and port.
-    pub listen: String,
-    /// Validators to report on, each `NAME=KEY`.
-    pub watch: Vec<String>,
-}
-
-impl Default for MetricsSection {
-    fn default() -> Self {
-        Self { enabled: true, listen: "127.0.0.1:24102".into(), watch: Vec::new() }
+    validator: ValidatorSection {
+        key_file: Text,
+        history_file: Text,
+        name: Text,
+        contact: Text,
     }
-}
-
-/// The block explorer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct WebSection {
-    /// Whether the server is enabled.
-    pub enabled: bool,
-    /// Address and port.
-    pub listen: String,
-    /// Additional host names that browsers may use.
-    pub allowed_hosts: Vec<String>,
-}
-
-impl Default for WebSection {
-    fn default() -> Self {
-        Self { enabled: true, listen: "127.0.0.1:24103".into(), allowed_hosts: Vec::new() }
+    rpc: RpcSection {
+        enabled: Switch,
+        listen: Text,
+        cookie_file: Text,
+        credentials_file: Text,
+        unsafe_methods: Switch,
+        allowed_hosts: List,
+        allowed_origins: List,
+        origins_may_send: Switch,
+        public_listen: Text,
+        public_proxies: List,
+        public_points_per_second: Number(10, 1_000_000),
     }
-}
-
-/// Local voting settings. None of them affects safety.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ConsensusSection {
-    /// Cap on the batching delay for votes, in milliseconds. Very large validator sets override it (F-6).
-    pub vote_interval_ms: u64,
-    /// First timeout of the propose step, in milliseconds.
-    pub propose_timeout_ms: u64,
-    /// First timeout of the prevote and precommit steps, in milliseconds.
-    pub vote_timeout_ms: u64,
-    /// Latest rule set that the node changes to; 0 for the newest one.
-    pub rules_max: u32,
-}
-
-impl Default for ConsensusSection {
-    fn default() -> Self {
-        let tuning = Tuning::default();
-        Self {
-            vote_interval_ms: tuning.vote_interval_ms,
-            propose_timeout_ms: tuning.propose_timeout_ms,
-            vote_timeout_ms: tuning.vote_timeout_ms,
-            rules_max: 0,
-        }
+    metrics: MetricsSection {
+        enabled: Switch,
+        listen: Text,
+        watch: List,
     }
-}
-
-/// The pool of payments that are not in a block.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct MempoolSection {
-    /// Maximum number of payments.
-    pub transactions_max: u64,
-    /// Maximum total size, in bytes.
-    pub bytes_max: u64,
-}
-
-impl Default for MempoolSection {
-    fn default() -> Self {
-        let tuning = Tuning::default();
-        Self {
-            transactions_max: tuning.pool_transactions_max.try_into().unwrap_or(u64::MAX),
-            bytes_max: tuning.pool_bytes_max.try_into().unwrap_or(u64::MAX),
-        }
+    web: WebSection {
+        enabled: Switch,
+        listen: Text,
+        allowed_hosts: List,
     }
-}
-
-/// The log, on standard error.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LogSection {
-    /// A level, or directives of tracing's `EnvFilter`.
-    pub level: String,
-    /// `text` or `json`.
-    pub format: String,
-}
-
-impl Default for LogSection {
-    fn default() -> Self {
-        Self { level: "info".into(), format: "text".into() }
+    consensus: ConsensusSection {
+        vote_interval_ms: Number(1, 1_000),
+        propose_timeout_ms: Number(50, 60_000),
+        vote_timeout_ms: Number(50, 60_000),
+        rules_max: Number(0, 1_000_000),
+    }
+    mempool: MempoolSection {
+        transactions_max: Number(100, 10_000_000),
+        bytes_max: Number(1_000_000, 64_000_000_000),
+    }
+    log: LogSection {
+        level: Text,
+        format: Text,
     }
 }

@@ -15,7 +15,8 @@ use crate::driver::stages::{Execution, PENDING_TURNS_MAX, PendingTurns, Writer};
 use crate::driver::{self, EXECUTOR_TRANSACTIONS_MIN, Outbox, Rebroadcast, RecoveryQuota, ViewWriter};
 use crate::masternodes::Directory;
 use crate::network::{Command, Event, GossipId, InboundId, Load, OutboundId};
-use crate::rpc::{self, Calls, Pages, RpcOptions};
+use crate::config::RpcConfig;
+use crate::rpc::{self, Calls};
 use crate::store::{HistoryAt, Opened, Store, create_history};
 use crate::sync::SnapshotRequests;
 use crate::verify::lanes::{Portion, Taken};
@@ -172,15 +173,9 @@ impl<'a> Node<'a> {
             Builder::new_current_thread().on_thread_park(move || on_idle.notify_waiters()).enable_all().build();
         let runtime = runtime.unwrap();
         runtime.spawn(Arc::clone(&parts.intake).take_calls(calls, CancellationToken::new()));
-        let options = RpcOptions {
-            listen: ([127, 0, 0, 1], 0).into(),
-            cookie: None,
-            unsafe_methods: false,
-            allowed_hosts: Vec::new(),
-            pages: Pages::default(),
-        };
+        let options = RpcConfig::new(([127, 0, 0, 1], 0).into());
         let server =
-            runtime.block_on(rpc::serve(options, Arc::clone(view), Calls::default(), CancellationToken::new()));
+            runtime.block_on(rpc::serve(options, None, Arc::clone(view), Calls::default(), CancellationToken::new()));
         let client = Client::connect(server.unwrap().address);
         let gossiped = 0;
         Self {

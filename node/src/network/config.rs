@@ -50,6 +50,23 @@ pub struct NetworkConfig {
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
     /// State of each bootstrap address, refreshed every second.
     pub bootstrap_state: Arc<ArcSwap<Vec<BootstrapInfo>>>,
+    /// Whether peers of other networks stay connected, for other behaviours of the swarm (N-10).
+    pub keeps_other_peers: bool,
+    /// Further addresses to listen on. The node starts without those that the machine cannot bind.
+    pub optional_listen: Vec<Multiaddr>,
+    /// Peers that always have a slot, and whose addresses are not passed on (N-41). They must be
+    /// bootstrap peers too.
+    pub reserved: HashSet<PeerId>,
+    /// Whether the node connects to no other peers, and hides its addresses.
+    pub is_reserved_only: bool,
+    /// Set while another node seems to use this node's peer id.
+    pub is_id_in_use: Arc<AtomicBool>,
+    /// The encoded description for newcomers (N-44).
+    pub description: Arc<[u8]>,
+    /// The time between blocks, in which a relay may have nothing to send.
+    pub block_interval: Duration,
+    /// The parts of the swarm that other components use.
+    pub handles: SwarmHandles,
 }
 
 impl NetworkConfig {
@@ -73,34 +90,21 @@ impl NetworkConfig {
             active: watch::channel(true).1,
             peers: Arc::default(),
             bootstrap_state: Arc::default(),
+            keeps_other_peers: false,
+            optional_listen: Vec::new(),
+            reserved: HashSet::new(),
+            is_reserved_only: false,
+            is_id_in_use: Arc::default(),
+            description: Arc::default(),
+            block_interval: Duration::ZERO,
+            handles: SwarmHandles::default(),
         }
     }
 }
 
-/// The settings and outputs that [`NetworkConfig`] cannot gain.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Extras {
-    /// Whether peers of other networks stay connected, for other behaviours of the swarm (N-10).
-    pub(crate) keeps_other_peers: bool,
-    /// Further addresses to listen on. The node starts without those that the machine cannot bind.
-    pub(crate) optional_listen: Vec<Multiaddr>,
-    /// Peers that always have a slot, and whose addresses are not passed on (N-41). They must be
-    /// bootstrap peers too.
-    pub(crate) reserved: HashSet<PeerId>,
-    /// Whether the node connects to no other peers, and hides its addresses.
-    pub(crate) is_reserved_only: bool,
-    /// Set while another node seems to use this node's peer id.
-    pub(crate) is_id_in_use: Arc<AtomicBool>,
-    /// The encoded description for newcomers (N-44).
-    pub(crate) description: Arc<[u8]>,
-    /// The time between blocks, in which a relay may have nothing to send.
-    pub(crate) block_interval: Duration,
-    pub(crate) handles: SwarmHandles,
-}
-
 /// The parts of the swarm that other components use. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SwarmHandles {
+pub struct SwarmHandles {
     /// This node's addresses, refreshed every second.
     pub(crate) local_addresses: Arc<ArcSwap<LocalAddresses>>,
     /// The progress of long answers (N-14).

@@ -79,7 +79,7 @@ pub(crate) use address_book::{KnownPeer, LocalAddresses, Reach, is_circuit, is_l
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use bucket::Bucket;
-pub(crate) use config::{Extras, SwarmHandles};
+pub(crate) use config::SwarmHandles;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
 pub(crate) use description::{FetchError, Outcome, fetch_descriptions};
@@ -93,7 +93,6 @@ pub(crate) use peers::{Listing, PeerControl, PeerError, Position, Sources, full_
 pub use permit::{Load, Permit};
 pub(crate) use port::{Control, Port};
 pub(crate) use requests::Transfers;
-pub(crate) use task::listen_with;
 pub use task::{Network, listen};
 pub(crate) use transport::check_free;
 pub use transport::{swarm_config, transport};

@@ -4,7 +4,7 @@
 //! cannot be named outside this crate.
 
 use super::circuits;
-use super::config::{Extras, NetworkConfig, NetworkError};
+use super::config::{NetworkConfig, NetworkError};
 use super::description::{Descriptions, descriptions};
 use super::gossip::{Channel, Gossipsub, gossipsub};
 use super::identify::Identify;
@@ -45,7 +45,7 @@ pub struct BackgroundProtocols {
 
 impl Protocols {
     /// Sets up the protocols from `config`, with a closed gate.
-    pub(super) fn new(config: &NetworkConfig, extras: &Extras) -> Result<Self, NetworkError> {
+    pub(super) fn new(config: &NetworkConfig) -> Result<Self, NetworkError> {
         let background = BackgroundProtocols {
             kademlia: Kademlia::new(config),
             identify: Identify::new(config),
@@ -55,15 +55,15 @@ impl Protocols {
                     .with_timeout(Duration::from_millis(PING_TIMEOUT_MS)),
             ),
             descriptions: descriptions(),
-            relay_server: circuits::Server::new(config, !extras.is_reserved_only),
+            relay_server: circuits::Server::new(config, !config.is_reserved_only),
             relay_client: None.into(),
         };
         Ok(Self {
             gate: Gate::new(false),
             blocked: block_list::Behaviour::default(),
-            gossip: gossipsub(config, Channel::Main, extras.handles.gossip_bytes.clone())?,
-            votes: gossipsub(config, Channel::Votes, extras.handles.gossip_bytes.clone())?,
-            requests: request_response(config, extras.handles.profiles.protocol()),
+            gossip: gossipsub(config, Channel::Main, config.handles.gossip_bytes.clone())?,
+            votes: gossipsub(config, Channel::Votes, config.handles.gossip_bytes.clone())?,
+            requests: request_response(config, config.handles.profiles.protocol()),
             background: OnDemand::new(background),
         })
     }

@@ -1,6 +1,6 @@
 //! A swarm with only the node's behaviour, and its task.
 
-use super::config::{Extras, NetworkConfig, NetworkError};
+use super::config::{NetworkConfig, NetworkError};
 use super::port::Control;
 use super::{Behaviour, Command, Counters, Event, Notice, PeerInfo, transport};
 use arc_swap::ArcSwap;
@@ -37,16 +37,7 @@ pub struct Network {
 /// # Errors
 /// An address cannot be listened on, or a setting is refused by libp2p.
 pub async fn listen(config: NetworkConfig, registry: &mut Registry) -> Result<Network, NetworkError> {
-    Box::pin(listen_with(config, Extras::default(), registry)).await
-}
-
-/// Like [`listen`], with the settings that [`NetworkConfig`] lacks.
-pub(crate) async fn listen_with(
-    config: NetworkConfig,
-    extras: Extras,
-    registry: &mut Registry,
-) -> Result<Network, NetworkError> {
-    let (mut behaviour, port) = Behaviour::new(&config, extras)?;
+    let (mut behaviour, port) = Behaviour::new(&config)?;
     let peer_id = config.keypair.public().to_peer_id();
     let transport = transport::metered(behaviour.transport()?, registry);
     let mut swarm = Swarm::new(transport, behaviour, peer_id, transport::lazy_swarm_config());

@@ -1,17 +1,16 @@
-//! The options of a node, in a form that later versions can extend.
+//! A node's configuration, together with the content of the files that it names.
 
 use super::files::Purpose;
 use super::wiring::Wiring;
-use super::{Node, NodeOptions, StartError, self_test, start};
-use crate::config::{
-    ConfigError, Description, Effective, Fault, GenesisFile, PeerPolicy, Problem, Profile, PublicRpcConfig, Retention,
-    RpcAccess, RpcConfig, WatchedValidator, WebConfig, implied_ipv6, parse, peer_policy, profile, retention,
-    rpc_access,
-};
-use crate::rpc::{Credentials, Pages, Passwords, PublicOptions, RpcOptions};
+use super::{Node, StartError, start};
+use crate::config::{ConfigError, Effective, Fault, GenesisFile, NodeConfig, Problem, parse};
+use crate::rpc::Credentials;
+use crate::store::HistoryAt;
 use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
-use crate::web::WebOptions;
 use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
+use std::net::Ipv4Addr;
+use timecoin_protocol::genesis::Genesis;
 use libp2p::identity::Keypair;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,9 +30,6 @@ pub enum NodeError {
     /// A part of the node did not start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// This machine computes hashes or signatures wrongly.
-    #[error("{0}")]
-    SelfTest(String),
 }
 
 /// All options of a node. One builder can start the node again after it has stopped.
@@ -52,43 +48,22 @@ pub enum NodeError {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct NodeBuilder {
-    pub(super) options: NodeOptions,
-    pub(super) watched: Arc<Vec<WatchedValidator>>,
-    /// The limit on old blocks, if it takes the place of `options.keep_epochs`.
-    pub(super) retention: Option<Retention>,
-    pub(super) profile: Option<Profile>,
-    pub(super) passwords: Passwords,
-    pub(super) public_rpc: Option<PublicOptions>,
+    /// The settings. The files that they name have been read, so other names have no effect any more.
+    #[doc(hidden)]
+    pub config: NodeConfig,
+    #[doc(hidden)]
+    pub genesis: Arc<Genesis>,
+    pub(super) node_key: Keypair,
+    /// The validator key and the file of its vote history.
+    pub(super) validator: Option<(SecretKey, PathBuf)>,
+    pub(super) credentials: Option<Credentials>,
     pub(super) keeps_other_peers: bool,
-    pub(super) optional_listen: Vec<Multiaddr>,
-    pub(super) peers: PeerPolicy,
     /// The bootstrap peers of the genesis file. Unlike those of the configuration, they are public.
     pub(super) public_peers: Vec<Multiaddr>,
     pub(super) faucet: Option<String>,
     pub(super) wallet: Option<String>,
-    /// The files from which the options were read.
+    /// The files that were read.
     pub(super) sources: Vec<(PathBuf, Purpose)>,
-}
-
-impl Node {
-    /// Returns a builder with `options`, and with defaults for everything else.
-    pub fn builder(options: NodeOptions) -> NodeBuilder {
-        NodeBuilder {
-            options,
-            watched: Arc::default(),
-            retention: None,
-            profile: None,
-            passwords: Passwords::default(),
-            public_rpc: None,
-            keeps_other_peers: false,
-            optional_listen: Vec::new(),
-            peers: PeerPolicy::default(),
-            public_peers: Vec::new(),
-            faucet: None,
-            wallet: None,
-            sources: Vec::new(),
-        }
-    }
 }
 
 impl NodeBuilder {
@@ -98,73 +73,70 @@ impl NodeBuilder {
     /// # Errors
     /// The configuration, the genesis file or a key file is unusable.
     pub fn from_config(effective: &Effective) -> Result<Self, NodeError> {
-        Self::from_description(effective, Description::read(&parse(effective)?.genesis)?)
+        Self::from_config_on(effective, GenesisFile::read(&parse(effective)?.genesis)?)
     }
 
     /// Like [`from_config`](Self::from_config), but ignores `node.genesis` and joins `network`.
-    ///
-    /// # Errors
-    /// The configuration or a key file is unusable.
-    pub fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
-        Self::from_description(effective, network.into())
-    }
-
-    pub(crate) fn from_description(effective: &Effective, description: Description) -> Result<Self, NodeError> {
-        let Description { file: network, faucet, wallet } = description;
-        let config = parse(effective)?;
-        let optional_listen = implied_ipv6(&config);
-        let RpcAccess { credentials_file, public } = rpc_access(effective);
-        let fixed = credentials_file.as_ref().map(|file| read_credentials(effective, file)).transpose()?;
-        if let Some(warning) = credentials_file.as_deref().and_then(credentials_warning) {
+    pub(crate) fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
+        let mut config = parse(effective)?;
+        config.bootstrap.extend(network.bootstrap.iter().cloned());
+        config.checkpoints.extend(network.checkpoints);
+        let credentials_file = config.rpc.as_ref().and_then(|rpc| rpc.credentials_file.as_deref());
+        let credentials = credentials_file.map(|file| read_credentials(effective, file)).transpose()?;
+        if let Some(warning) = credentials_file.and_then(credentials_warning) {
             tracing::warn!("{warning}");
         }
-        let options = NodeOptions {
-            genesis: Arc::new(network.genesis),
-            data_dir: config.data_dir,
-            validator_key: config.validator_key_file.as_deref().map(read_key).transpose()?,
-            history_file: config.history_file.unwrap_or_default(),
-            node_key: node_key(&config.node_key_file)?,
-            listen: config.listen,
-            bootstrap: [config.bootstrap, network.bootstrap.clone()].concat(),
-            external: config.external,
-            checkpoints: [config.checkpoints, network.checkpoints].concat(),
-            archive: config.archive,
-            keep_epochs: config.keep_epochs,
-            rpc: config.rpc.map(rpc_options),
-            metrics: config.metrics,
-            web: config.web.map(|WebConfig { listen, allowed_hosts }| WebOptions { listen, allowed_hosts }),
-            tuning: config.tuning,
-        };
+        let validator_key = config.validator_key_file.as_deref().map(read_key).transpose()?;
         let sources = [
-            (config.validator_key_file, Purpose::ValidatorKey),
-            (Some(config.node_key_file), Purpose::NodeKey),
-            (Some(config.genesis), Purpose::Genesis),
-            (effective.file.clone(), Purpose::Configuration),
+            (config.validator_key_file.as_ref(), Purpose::ValidatorKey),
+            (Some(&config.node_key_file), Purpose::NodeKey),
+            (Some(&config.genesis), Purpose::Genesis),
+            (effective.file.as_ref(), Purpose::Configuration),
         ];
-        let builder = Self {
-            sources: sources.into_iter().filter_map(|(path, purpose)| Some((path?, purpose))).collect(),
-            optional_listen,
-            peers: peer_policy(effective),
-            retention: retention(effective),
-            profile: if options.validator_key.is_some() { profile(effective) } else { None },
+        Ok(Self {
+            genesis: Arc::new(network.genesis),
+            node_key: node_key(&config.node_key_file)?,
+            validator: validator_key.zip(config.history_file.clone()),
+            credentials,
+            keeps_other_peers: false,
             public_peers: network.bootstrap,
-            faucet,
-            wallet,
-            passwords: Passwords { fixed, are_optional: false },
-            public_rpc: public.map(public_options),
-            ..Node::builder(options)
-        };
-        Ok(builder.watch(config.watch))
+            faucet: network.faucet,
+            wallet: network.wallet,
+            sources: sources.into_iter().filter_map(|(path, purpose)| Some((path?.clone(), purpose))).collect(),
+            config,
+        })
     }
 
-    /// Sets the validators that the metrics report on by name (`metrics.watch`).
-    pub fn watch(self, validators: Vec<WatchedValidator>) -> Self {
-        Self { watched: Arc::new(validators), ..self }
+    /// Returns a builder for a follower on a free port of this machine, without servers. It reads no file.
+    #[doc(hidden)]
+    pub fn local(genesis: Arc<Genesis>, data_dir: PathBuf, node_key: Keypair) -> Self {
+        let listen = vec![Multiaddr::from(Ipv4Addr::LOCALHOST).with(Protocol::Tcp(0))];
+        Self {
+            config: NodeConfig { data_dir, listen, rpc: None, metrics: None, web: None, ..NodeConfig::default() },
+            genesis,
+            node_key,
+            validator: None,
+            credentials: None,
+            keeps_other_peers: false,
+            public_peers: Vec::new(),
+            faucet: None,
+            wallet: None,
+            sources: Vec::new(),
+        }
     }
 
-    /// Serves wallets on a public endpoint, without a password (`rpc.public_listen`).
-    pub fn public_rpc(self, options: PublicOptions) -> Self {
-        Self { public_rpc: Some(options), ..self }
+    /// Lets the node vote with `key`, whose vote history is in `history_file`.
+    #[doc(hidden)]
+    pub fn validator(self, key: SecretKey, history_file: PathBuf) -> Self {
+        Self { validator: Some((key, history_file)), ..self }
+    }
+
+    pub(super) fn validator_key(&self) -> Option<&SecretKey> {
+        self.validator.as_ref().map(|(key, _)| key)
+    }
+
+    pub(super) fn history(&self) -> Option<HistoryAt> {
+        self.validator.as_ref().map(|(key, path)| HistoryAt { path: path.clone(), key: key.public() })
     }
 
     /// Keeps peers of other networks connected, for the other behaviours of a program's swarm. They
@@ -176,21 +148,22 @@ impl NodeBuilder {
     /// Returns the key behind the node's peer id.
     #[must_use]
     pub const fn keypair(&self) -> &Keypair {
-        &self.options.node_key
+        &self.node_key
     }
 
     /// Copies the ports of `node`, so that the next start listens on the same ones.
-    pub fn listen_as(mut self, node: &Node) -> Self {
-        self.options.listen_as(node);
-        if let (Some(public), Some(address)) = (&mut self.public_rpc, node.public_rpc) {
-            public.listen = address;
+    pub fn listen_as(&mut self, node: &Node) {
+        let config = &mut self.config;
+        if config.listen.iter().flatten().any(|part| matches!(part, Protocol::Tcp(0) | Protocol::Udp(0))) {
+            config.listen = Vec::clone(&node.view.listening.load());
         }
-        self
-    }
-
-    /// Serves RPC without a password on any address, with only the public methods for other machines. For `timed dev`.
-    pub(crate) fn open_rpc(self) -> Self {
-        Self { passwords: Passwords { are_optional: true, ..self.passwords }, ..self }
+        let servers = [
+            config.rpc.as_mut().map(|rpc| &mut rpc.listen).zip(node.rpc),
+            config.public_rpc.as_mut().map(|public| &mut public.listen).zip(node.public_rpc),
+            config.metrics.as_mut().zip(node.metrics),
+            config.web.as_mut().map(|web| &mut web.listen).zip(node.web),
+        ];
+        servers.into_iter().flatten().for_each(|(listen, bound)| *listen = bound);
     }
 
     /// Starts a node, and returns once it listens on all configured addresses.
@@ -198,25 +171,8 @@ impl NodeBuilder {
     /// # Errors
     /// [`NodeError`]; whatever was started is stopped again.
     pub async fn start(&self) -> Result<Node, NodeError> {
-        start::blocking(self_test::run).await.map_err(NodeError::SelfTest)?;
-        Ok(self.clone().launch().await?)
+        Ok(Box::pin(start::start(self.clone(), Wiring::new(self), None)).await?)
     }
-
-    /// Starts a node, with the error type of [`Node::start`].
-    pub(crate) async fn launch(self) -> Result<Node, StartError> {
-        let wiring = Wiring::new(&self);
-        Box::pin(start::start(self, wiring, None)).await
-    }
-}
-
-fn rpc_options(config: RpcConfig) -> RpcOptions {
-    let RpcConfig { listen, cookie, unsafe_methods, allowed_hosts, allowed_origins, origins_may_send } = config;
-    let pages = Pages { origins: allowed_origins, may_send: origins_may_send };
-    RpcOptions { listen, cookie, unsafe_methods, allowed_hosts, pages }
-}
-
-fn public_options(PublicRpcConfig { listen, proxies, points_per_second }: PublicRpcConfig) -> PublicOptions {
-    PublicOptions { listen, points_per_second, proxies }
 }
 
 /// Reads the file of `rpc.credentials_file`.

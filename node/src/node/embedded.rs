@@ -55,8 +55,8 @@ impl NodeBuilder {
     /// [`NodeError`]; whatever was started is stopped again.
     pub async fn embed(&self) -> Result<(Behaviour, NodeHandle), NodeError> {
         let wiring = Wiring::new(self);
-        let (mut behaviour, port) = Behaviour::new(&wiring.config, wiring.extras.clone()).map_err(StartError::from)?;
-        behaviour.listen_on(&self.options.listen).map_err(StartError::from)?;
+        let (mut behaviour, port) = Behaviour::new(&wiring.config).map_err(StartError::from)?;
+        behaviour.listen_on(&self.config.listen).map_err(StartError::from)?;
         let (views, view) = watch::channel(Weak::new());
         let (start_sender, starts) = mpsc::unbounded_channel();
         let mut supervisor =
@@ -143,7 +143,7 @@ struct Supervisor {
 impl Supervisor {
     async fn start(&mut self) -> Result<Node, StartError> {
         let node = Box::pin(start::start(self.builder.clone(), self.wiring.clone(), Some(self.port.clone()))).await?;
-        self.builder.options.listen_as(&node);
+        self.builder.listen_as(&node);
         self.views.send_replace(Arc::downgrade(&node.view));
         let _ = self.starts.send(Ok(node.view.subscribe()));
         Ok(node)

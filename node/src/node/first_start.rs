@@ -15,13 +15,11 @@ use timecoin_protocol::trust::Checkpoint;
 /// Fails with the error that the start would meet later. In another program's swarm, the ports for
 /// peers may be bound already.
 pub(super) fn check(builder: &NodeBuilder, has_own_swarm: bool, now_ms: u64) -> Result<(), StartError> {
-    let options = &builder.options;
+    let options = &builder.config;
     if !is_unused(&options.data_dir) {
         return check_addresses(builder, has_own_swarm);
     }
-    let history =
-        options.validator_key.as_ref().map(|key| HistoryAt { path: options.history_file.clone(), key: key.public() });
-    check_files(&options.data_dir, history.as_ref(), &options.genesis, &options.checkpoints, now_ms)?;
+    check_files(&options.data_dir, builder.history().as_ref(), &builder.genesis, &options.checkpoints, now_ms)?;
     check_addresses(builder, has_own_swarm)?;
     if has_own_swarm {
         check_free(&options.listen)?;
@@ -57,7 +55,7 @@ pub(crate) fn check_files(
 /// Fails if this machine lacks a listening address. A caller that waits for it repeats the start, which must
 /// therefore fail before it opens the databases and votes.
 fn check_addresses(builder: &NodeBuilder, has_own_swarm: bool) -> Result<(), StartError> {
-    let listen = if has_own_swarm { builder.options.listen.as_slice() } else { &[] };
+    let listen = if has_own_swarm { builder.config.listen.as_slice() } else { &[] };
     let peers = listen.iter().filter_map(|address| {
         let ip: IpAddr = match address.iter().next()? {
             Protocol::Ip4(ip) => ip.into(),
@@ -81,10 +79,10 @@ fn check_addresses(builder: &NodeBuilder, has_own_swarm: bool) -> Result<(), Sta
 
 /// Returns the purpose and the address of each server that is enabled.
 fn servers(builder: &NodeBuilder) -> impl Iterator<Item = (&'static str, SocketAddr)> {
-    let options = &builder.options;
+    let options = &builder.config;
     let servers = [
         ("metrics", options.metrics),
-        ("public RPC", builder.public_rpc.as_ref().map(|public| public.listen)),
+        ("public RPC", options.public_rpc.as_ref().map(|public| public.listen)),
         ("RPC", options.rpc.as_ref().map(|rpc| rpc.listen)),
         ("the block explorer", options.web.as_ref().map(|web| web.listen)),
     ];

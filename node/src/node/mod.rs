@@ -25,98 +25,14 @@ use crate::network::NetworkError;
 use crate::store::StoreError;
 use crate::view::View;
 use libp2p::Multiaddr;
-use libp2p::multiaddr::Protocol;
 use running::Running;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_protocol::engine::Tuning;
-use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::BlockHash;
-use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::Unavailable;
 use timecoin_protocol::trust::Checkpoint;
 use tokio_util::sync::CancellationToken;
-
-/// The basic options of a node. Further ones are methods of [`NodeBuilder`].
-#[derive(Clone, Debug)]
-pub struct NodeOptions {
-    /// The network.
-    pub genesis: Arc<Genesis>,
-    /// The data directory.
-    pub data_dir: PathBuf,
-    /// The validator key; `None` for a node that only follows.
-    pub validator_key: Option<SecretKey>,
-    /// Vote history file, kept beside the key and outside the data directory. Unused without a
-    /// validator key.
-    pub history_file: PathBuf,
-    /// The key behind the peer id.
-    pub node_key: libp2p::identity::Keypair,
-    /// Addresses to listen on (TCP and QUIC); port 0 lets the system choose.
-    pub listen: Vec<Multiaddr>,
-    /// Peers to join through, each ending in `/p2p/<peer id>`.
-    pub bootstrap: Vec<Multiaddr>,
-    /// Addresses to announce in place of those listened on (behind NAT); usually empty.
-    pub external: Vec<Multiaddr>,
-    /// Blocks that are known to be on the chain (T-2).
-    pub checkpoints: Vec<Checkpoint>,
-    /// Whether to fetch all blocks instead of starting from a snapshot (D-21).
-    pub archive: bool,
-    /// Number of epochs of blocks to keep, at least 12. `None` disables pruning (D-24).
-    pub keep_epochs: Option<u64>,
-    /// JSON-RPC options, or `None` to disable it.
-    pub rpc: Option<crate::rpc::RpcOptions>,
-    /// Address for `/metrics`, `/livez` and `/readyz`, or `None` to disable them.
-    pub metrics: Option<SocketAddr>,
-    /// Block explorer options, or `None` to disable it.
-    pub web: Option<crate::web::WebOptions>,
-    /// The engine's local timeouts and limits.
-    pub tuning: Tuning,
-}
-
-impl NodeOptions {
-    /// Returns options for a local follower on an OS-assigned port, without RPC, metrics or
-    /// explorer.
-    #[must_use]
-    pub fn local(genesis: Arc<Genesis>, data_dir: PathBuf, node_key: libp2p::identity::Keypair) -> Self {
-        Self {
-            genesis,
-            data_dir,
-            validator_key: None,
-            history_file: PathBuf::new(),
-            node_key,
-            listen: vec![Multiaddr::from(Ipv4Addr::LOCALHOST).with(Protocol::Tcp(0))],
-            bootstrap: Vec::new(),
-            external: Vec::new(),
-            checkpoints: Vec::new(),
-            archive: false,
-            keep_epochs: None,
-            rpc: None,
-            metrics: None,
-            web: None,
-            tuning: Tuning::default(),
-        }
-    }
-
-    /// Copies the ports of `node`, so that a restarted node listens on the same ones.
-    pub fn listen_as(&mut self, node: &Node) {
-        if self
-            .listen
-            .iter()
-            .any(|address| address.iter().any(|part| matches!(part, Protocol::Tcp(0) | Protocol::Udp(0))))
-        {
-            self.listen = Vec::clone(&node.view.listening.load());
-        }
-        if let (Some(rpc), Some(address)) = (&mut self.rpc, node.rpc) {
-            rpc.listen = address;
-        }
-        self.metrics = node.metrics;
-        if let (Some(web), Some(address)) = (&mut self.web, node.web) {
-            web.listen = address;
-        }
-    }
-}
 
 /// An error from starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -177,6 +93,9 @@ pub enum StartError {
     /// The network layer could not be set up.
     #[error("the network cannot be set up: {0}")]
     Network(String),
+    /// This machine computes hashes or signatures wrongly.
+    #[error("{0}")]
+    SelfTest(String),
 }
 
 impl From<TurnError> for StartError {
@@ -249,14 +168,5 @@ impl Node {
     /// Like [`stop`](Self::stop), and tells `report` what a slow stop waits for.
     pub(crate) async fn stop_reporting(self, grace: Duration, report: impl Fn(&str)) -> bool {
         self.running.end(self.view, grace, report).await
-    }
-
-    /// Starts a node, and returns once it listens on all configured addresses. Settings that
-    /// [`NodeOptions`] lacks keep their defaults; [`Node::builder`] has them all.
-    ///
-    /// # Errors
-    /// [`StartError`]; whatever was started is stopped again.
-    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
-        Self::builder(options).launch().await
     }
 }

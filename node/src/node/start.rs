@@ -3,10 +3,9 @@
 use super::files::{FileMonitor, Purpose};
 use super::wiring::Wiring;
 use super::workers::Workers;
-use super::{Node, NodeBuilder, NodeOptions, Running, StartError, disk, first_start, self_test, trust};
+use super::{Node, NodeBuilder, Running, StartError, disk, first_start, self_test, trust};
 use crate::bounds::{ANNOUNCEMENTS_PENDING_MAX, CALLS_MAX};
 use crate::clock::Clock;
-use crate::config::Retention;
 use crate::driver::blocks::BlockServer;
 use crate::driver::consensus::{Consensus, TurnError};
 use crate::driver::effects::{Callers, EffectHandler};
@@ -18,9 +17,9 @@ use crate::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
 use crate::metrics::{self, Databases};
 use crate::network::{self, Control, Counters, Network, Port};
 use crate::platform::anchored;
-use crate::rpc::{self, Calls, Passwords, PublicOptions};
+use crate::rpc::{self, Calls};
 use crate::store::{
-    ChainReader, HistoryAt, LongWork, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
+    ChainReader, LongWork, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
 };
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
@@ -49,8 +48,7 @@ const UNDO_GRACE: Duration = Duration::from_secs(10);
 
 /// State shared by all components.
 struct Core {
-    options: NodeOptions,
-    retention: Option<Retention>,
+    builder: NodeBuilder,
     clock: Clock,
     failure: Failure,
     view: Arc<View>,
@@ -71,33 +69,30 @@ enum Host {
 /// Starts a node, with a swarm of its own unless `port` leads to a behaviour that has `wiring`. If a
 /// part does not start, dropping `Running` ends those that did.
 pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
-    // The released error has no better variant. `NodeBuilder::start` reports this with one of its own.
-    blocking(self_test::run).await.map_err(StartError::Network)?;
+    blocking(self_test::run).await.map_err(StartError::SelfTest)?;
     let clock = Clock::start();
     let has_own_swarm = port.is_none();
     let check = move || first_start::check(&builder, has_own_swarm, clock.now().millis()).map(|()| builder);
-    let NodeBuilder { mut options, watched, passwords, public_rpc, mut sources, retention, .. } =
-        blocking(check).await?;
-    let retention = retention.or(options.keep_epochs.map(Retention::Epochs));
+    let mut builder = blocking(check).await?;
     // The directory from which the node was started may move.
-    for path in [&mut options.data_dir, &mut options.history_file]
-        .into_iter()
-        .filter(|path| path.iter().any(|part| part == ".."))
-    {
-        *path = anchored(path);
+    for path in builder.validator.iter_mut().map(|(_, history_file)| history_file).chain([&mut builder.config.data_dir]) {
+        if path.iter().any(|part| part == "..") {
+            *path = anchored(path);
+        }
     }
+    let mut sources = std::mem::take(&mut builder.sources);
     let config_file = sources.iter().find(|(_, purpose)| *purpose == Purpose::Configuration);
     let config_file = config_file.map(|(path, _)| path.canonicalize().unwrap_or_default());
-    let identity = metrics::identity(options.node_key.public().to_peer_id(), &config_file.clone().unwrap_or_default());
+    let identity = metrics::identity(builder.node_key.public().to_peer_id(), &config_file.clone().unwrap_or_default());
     let (consensus, chain) = tokio::select! {
-        opened = open(&options, retention, clock.now()) => opened?,
-        never = metrics::serve_starting(options.metrics, identity) => match never {},
+        opened = open(&builder, clock.now()) => opened?,
+        never = metrics::serve_starting(builder.config.metrics, identity) => match never {},
     };
     let (calls_sender, calls) = mpsc::channel(CALLS_MAX);
     let view = Arc::new(wiring.connect(View::new(
-        Arc::clone(&options.genesis),
-        options.validator_key.as_ref().map(SecretKey::public),
-        options.node_key.public().to_peer_id(),
+        Arc::clone(&builder.genesis),
+        builder.validator_key().map(SecretKey::public),
+        builder.node_key.public().to_peer_id(),
         consensus.engine().chain_state().clone(),
         chain,
         clock.now(),
@@ -106,8 +101,8 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     if let Some(path) = config_file {
         view.config_file.get_or_init(|| path);
     }
-    view.watched.store(watched);
-    view.catch_up.is_archive.store(options.archive, Ordering::Relaxed);
+    view.watched.store(Arc::new(builder.config.watch.clone()));
+    view.catch_up.is_archive.store(builder.config.archive, Ordering::Relaxed);
     view.participation.store(Arc::new(consensus.engine().participation()));
     let mut core = Core {
         directory: Arc::new(Directory::sharing(Arc::clone(&view), Arc::clone(&wiring.config.validators))),
@@ -125,8 +120,7 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
             public: None,
         },
         fetched: CancellationToken::new(),
-        options,
-        retention,
+        builder,
         clock,
         view,
     };
@@ -140,10 +134,10 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     };
     let addresses = named(&listening, core.view.peer_id);
     core.view.listening.store(Arc::new(listening));
-    let databases = databases(&core.options, consensus.syncs());
-    let has_clients = core.options.rpc.is_some() || core.options.web.is_some();
+    let databases = databases(&core.builder, consensus.syncs());
+    let has_clients = core.builder.config.rpc.is_some() || core.builder.config.web.is_some();
     core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
-    core.running.public = public_rpc.is_some().then(Workers::for_public).transpose().map_err(StartError::Thread)?;
+    core.running.public = core.builder.config.public_rpc.is_some().then(Workers::for_public).transpose().map_err(StartError::Thread)?;
     core.start_consensus(consensus, host, calls)?;
     let stop_requests = core.running.stop.child_token();
     let calls = Calls::registered(&mut registry);
@@ -151,13 +145,13 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
         let metrics = core.serve_metrics(registry, counters, databases).await?;
         // Until then, a payment that was final before a crash would be unknown to clients.
         driver::first_turn(&core.running.inputs).await;
-        let public_rpc = core.serve_public(public_rpc, calls.clone()).await?;
+        let public_rpc = core.serve_public(calls.clone()).await?;
         let Some(clients) = &core.running.clients else { return Ok((metrics, public_rpc, None, None)) };
-        let rpc = core.serve_rpc(clients, passwords, calls, stop_requests.clone()).await?;
+        let rpc = core.serve_rpc(clients, calls, stop_requests.clone()).await?;
         Ok((metrics, public_rpc, rpc, core.serve_web(clients).await?))
     };
     let servers = servers.await;
-    sources.extend(core.options.rpc.as_ref().and_then(|rpc| Some((rpc.cookie.clone()?, Purpose::Cookie))));
+    sources.extend(core.builder.config.rpc.as_ref().and_then(|rpc| Some((rpc.cookie.clone()?, Purpose::Cookie))));
     let view = Arc::clone(&core.view);
     let monitor = blocking(move || FileMonitor::new(view, sources)).await;
     core.spawn("the file monitor", monitor.run(core.running.stop.clone()));
@@ -174,31 +168,27 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
 }
 
 /// Starts a swarm with only the node's behaviour. Returns it with its metrics.
-async fn listen(Wiring { config, extras, .. }: Wiring) -> Result<(Host, Registry), StartError> {
+async fn listen(Wiring { config, .. }: Wiring) -> Result<(Host, Registry), StartError> {
     let mut registry = Registry::default();
     // Boxed because the future holds the swarm, which is large.
-    let network = Box::pin(network::listen_with(config, extras, &mut registry)).await?;
+    let network = Box::pin(network::listen(config, &mut registry)).await?;
     Ok((Host::Own(Box::new(network)), registry))
 }
 
 /// Opens storage and restores consensus on a blocking thread.
-async fn open(
-    options: &NodeOptions,
-    retention: Option<Retention>,
-    now: Time,
-) -> Result<(Consensus, Arc<ChainReader>), StartError> {
-    let history =
-        options.validator_key.as_ref().map(|key| HistoryAt { path: options.history_file.clone(), key: key.public() });
+async fn open(builder: &NodeBuilder, now: Time) -> Result<(Consensus, Arc<ChainReader>), StartError> {
+    let history = builder.history();
+    let retention = builder.config.retention;
     let mut config = Config {
-        genesis: Arc::clone(&options.genesis),
-        key: options.validator_key.clone(),
-        tuning: options.tuning.clone(),
+        genesis: Arc::clone(&builder.genesis),
+        key: builder.validator_key().cloned(),
+        tuning: builder.config.tuning.clone(),
         past: Past::default(),
         seed: rand::random(),
     };
-    let dir = options.data_dir.clone();
-    let checkpoints = options.checkpoints.clone();
-    let written_paths = written_paths(options);
+    let dir = builder.config.data_dir.clone();
+    let checkpoints = builder.config.checkpoints.clone();
+    let written_paths = written_paths(builder);
     blocking(move || {
         disk::check(&written_paths).or_else(|_| {
             remove_unfinished(&dir)?;
@@ -229,18 +219,15 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 }
 
 /// Returns the paths that a node writes to.
-fn written_paths(options: &NodeOptions) -> Vec<disk::WrittenPath> {
-    let history = options.validator_key.as_ref().map(|_| disk::WrittenPath::History(options.history_file.clone()));
-    disks_of(&options.data_dir).into_iter().map(disk::WrittenPath::Data).chain(history).collect()
+fn written_paths(builder: &NodeBuilder) -> Vec<disk::WrittenPath> {
+    let history = builder.history().map(|at| disk::WrittenPath::History(at.path));
+    disks_of(&builder.config.data_dir).into_iter().map(disk::WrittenPath::Data).chain(history).collect()
 }
 
 /// Returns the databases of a node: a validator's journal is its vote history, beside its key.
-fn databases(options: &NodeOptions, syncs: Arc<SyncTimes>) -> Databases {
-    let file = |file: StoreFile| options.data_dir.join(file.name());
-    let journal = match options.validator_key {
-        Some(_) => options.history_file.clone(),
-        None => file(StoreFile::Journal),
-    };
+fn databases(builder: &NodeBuilder, syncs: Arc<SyncTimes>) -> Databases {
+    let file = |file: StoreFile| builder.config.data_dir.join(file.name());
+    let journal = builder.history().map_or_else(|| file(StoreFile::Journal), |at| at.path);
     let files = vec![("blocks", file(StoreFile::Blocks)), ("ledger", file(StoreFile::Ledger)), ("journal", journal)];
     Databases { files, syncs }
 }
@@ -294,10 +281,10 @@ impl Core {
             arrivals: arrival_sender,
         });
         self.start_snapshots(snapshots, commands.clone());
-        for path in written_paths(&self.options) {
+        for path in written_paths(&self.builder) {
             let watch = disk::watch(
                 path,
-                self.retention,
+                self.builder.config.retention,
                 Arc::clone(&self.view),
                 self.failure.clone(),
                 self.running.stop.clone(),
@@ -308,9 +295,9 @@ impl Core {
             Arc::clone(&self.directory),
             commands,
             self.clock,
-            self.options.validator_key.clone(),
-            self.options.external.clone(),
-            &self.options.data_dir,
+            self.builder.validator_key().cloned(),
+            self.builder.config.external.clone(),
+            &self.builder.config.data_dir,
         );
         let stop = self.running.stop.clone();
         self.start_network(host, &intake);
@@ -347,10 +334,10 @@ impl Core {
     /// Starts the tasks that write and fetch snapshots, and fetch damaged blocks.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
-        self.spawn("the snapshot writer", keep_within(Arc::clone(&self.view), self.retention, stop.clone()));
+        self.spawn("the snapshot writer", keep_within(Arc::clone(&self.view), self.builder.config.retention, stop.clone()));
         let repairer = BlockRepairer { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
         self.spawn("the block repairer", repairer.run(stop.clone()));
-        if self.options.archive {
+        if self.builder.config.archive {
             return;
         }
         self.view.prefers_snapshot.store(self.view.chain.is_new(), Ordering::Relaxed);
@@ -358,7 +345,7 @@ impl Core {
             directory: Arc::clone(&self.directory),
             requests,
             commands,
-            checkpoints: self.options.checkpoints.clone(),
+            checkpoints: self.builder.config.checkpoints.clone(),
             clock: self.clock,
             blockless_max: BLOCKLESS_MAX,
             fetched: self.fetched.clone(),
@@ -387,7 +374,7 @@ impl Core {
         let driver = Driver::new(consensus, Arc::clone(&self.running.inputs), verifier, handler, self.clock);
         let failure = self.failure.clone();
         let inputs = Arc::clone(&self.running.inputs);
-        let dir = self.options.data_dir.clone();
+        let dir = self.builder.config.data_dir.clone();
         let work = move || {
             failure.watch_thread("the driver", || {
                 if let Err(error) = driver.run() {
@@ -420,7 +407,7 @@ impl Core {
         counters: Counters,
         databases: Databases,
     ) -> Result<Option<SocketAddr>, StartError> {
-        let Some(listen) = self.options.metrics else { return Ok(None) };
+        let Some(listen) = self.builder.config.metrics else { return Ok(None) };
         metrics::register(&mut registry, &self.view, counters, databases);
         let view = Arc::clone(&self.view);
         let stop = self.running.stop.child_token();
@@ -432,14 +419,13 @@ impl Core {
     async fn serve_rpc(
         &self,
         clients: &Workers,
-        passwords: Passwords,
         calls: Calls,
         stop: CancellationToken,
     ) -> Result<Option<SocketAddr>, StartError> {
-        let Some(options) = self.options.rpc.clone() else { return Ok(None) };
+        let Some(options) = self.builder.config.rpc.clone() else { return Ok(None) };
         let listen = options.listen;
         let view = Arc::clone(&self.view);
-        let server = clients.run(rpc::serve_with(options, passwords, view, calls, stop)).await;
+        let server = clients.run(rpc::serve(options, self.builder.credentials.clone(), view, calls, stop)).await;
         let failed = |source| StartError::Listen { address: listen.to_string(), purpose: "RPC", source };
         let server = server.map_err(failed)?;
         let address = server.address;
@@ -450,10 +436,9 @@ impl Core {
 
     async fn serve_public(
         &self,
-        options: Option<PublicOptions>,
         calls: Calls,
     ) -> Result<Option<SocketAddr>, StartError> {
-        let Some((options, workers)) = options.zip(self.running.public.as_ref()) else { return Ok(None) };
+        let Some((options, workers)) = self.builder.config.public_rpc.clone().zip(self.running.public.as_ref()) else { return Ok(None) };
         let listen = options.listen;
         let stop = self.running.stop.child_token();
         let server = workers.run(rpc::serve_public(options, Arc::clone(&self.view), calls, stop)).await;
@@ -463,7 +448,7 @@ impl Core {
     }
 
     async fn serve_web(&self, clients: &Workers) -> Result<Option<SocketAddr>, StartError> {
-        let Some(options) = self.options.web.clone() else { return Ok(None) };
+        let Some(options) = self.builder.config.web.clone() else { return Ok(None) };
         let listen = options.listen;
         let stop = self.running.stop.child_token();
         let server = clients.run(crate::web::serve(options, Arc::clone(&self.view), stop)).await;

@@ -30,5 +30,4 @@ pub mod table;
 
 pub use crate::query::{RpcError, code, fallback_name, path_name, reject_kind};
 pub use calls::Calls;
-pub use server::{COOKIE_USER, Pages, PublicOptions, RpcOptions, RpcServer, serve, serve_public};
-pub(crate) use server::{Credentials, Passwords, serve_with};
+pub use server::{COOKIE_USER, Credentials, RpcServer, serve, serve_public};

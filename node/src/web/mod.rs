@@ -14,6 +14,7 @@ mod plot;
 mod root;
 mod text;
 
+use crate::config::WebConfig;
 use crate::http_server::{self, Hosts};
 use crate::query::{Reader, RpcError};
 use crate::view::View;
@@ -34,15 +35,6 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
-
-/// Options of the block explorer.
-#[derive(Clone, Debug)]
-pub struct WebOptions {
-    /// Address; port 0 lets the system choose.
-    pub listen: SocketAddr,
-    /// Host names accepted in the `Host` header besides loopback names and the listening address.
-    pub allowed_hosts: Vec<String>,
-}
 
 /// Content security policy: pages load only the node's own files and cannot be embedded.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
@@ -71,7 +63,7 @@ struct Site {
 /// # Errors
 /// The address cannot be listened on.
 pub async fn serve(
-    options: WebOptions,
+    options: WebConfig,
     view: Arc<View>,
     stop: CancellationToken,
 ) -> Result<SocketAddr, std::io::Error> {

@@ -16,18 +16,19 @@ fn configuration(home: &Path, further: &str) -> Effective {
 
 fn write_genesis(home: &Path) {
     let genesis = devnet("builder", 10, [bond(key(1, 0).public(), BOND_UNITS_MIN)]);
-    let file = GenesisFile { genesis, bootstrap: Vec::new(), checkpoints: Vec::new() };
+    let file = GenesisFile::new(genesis);
     std::fs::write(home.join("genesis.toml"), file.to_toml().unwrap()).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_builder_has_settings_that_the_options_lack_and_restarts_its_node() {
+async fn a_builder_restarts_its_node_with_its_settings_and_ports() {
     let home = tempfile::tempdir().unwrap();
     write_genesis(home.path());
     let effective = configuration(home.path(), &format!("metrics.watch = ['berlin={}']", key(1, 0).public()));
-    let builder = NodeBuilder::from_config(&effective).unwrap();
+    let mut builder = NodeBuilder::from_config(&effective).unwrap();
     let first = builder.start().await.unwrap();
-    let (builder, addresses, rpc) = (builder.listen_as(&first), first.addresses.clone(), first.rpc);
+    builder.listen_as(&first);
+    let (addresses, rpc) = (first.addresses.clone(), first.rpc);
     assert!(first.stop(Duration::from_secs(60)).await);
 
     let second = builder.start().await.unwrap();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 use timecoin_harness::{WAIT_TIMEOUT, await_room_for_cluster, within};
-use timecoin_node::node::{Node, NodeOptions, StartError};
+use timecoin_node::node::{Node, NodeBuilder, NodeError, StartError};
 use timecoin_node::store::{HistoryAt, StoreError, create_history};
 use timecoin_node::view::Outcome;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
@@ -152,13 +152,13 @@ impl Cluster {
         }
     }
 
-    fn options(&self, index: usize, bootstrap: Vec<Multiaddr>) -> NodeOptions {
-        NodeOptions {
-            validator_key: self.validator_key_of(index),
-            history_file: self.history_file(index),
-            bootstrap,
-            tuning: self.tuning.clone(),
-            ..NodeOptions::local(Arc::clone(&self.genesis), self.dir(index).to_owned(), node_key(index))
+    fn builder(&self, index: usize, bootstrap: Vec<Multiaddr>) -> NodeBuilder {
+        let mut builder = NodeBuilder::local(Arc::clone(&self.genesis), self.dir(index).to_owned(), node_key(index));
+        builder.config.bootstrap = bootstrap;
+        builder.config.tuning = self.tuning.clone();
+        match self.validator_key_of(index) {
+            Some(key) => builder.validator(key, self.history_file(index)),
+            None => builder,
         }
     }
 
@@ -196,10 +196,10 @@ impl Cluster {
     }
 
     async fn restart_through(&mut self, index: usize, bootstrap: Vec<Multiaddr>) {
-        let start = async || Box::pin(Node::start(self.options(index, bootstrap.clone()))).await;
-        let node = within("the directory to be free", async || match start().await {
+        let builder = self.builder(index, bootstrap);
+        let node = within("the directory to be free", async || match builder.start().await {
             Ok(node) => Some(node),
-            Err(StartError::Store(StoreError::InUse { .. } | StoreError::HistoryInUse { .. })) => None,
+            Err(NodeError::Start(StartError::Store(StoreError::InUse { .. } | StoreError::HistoryInUse { .. }))) => None,
             Err(error) => panic!("node {index}: {error}"),
         })
         .await;
@@ -207,8 +207,10 @@ impl Cluster {
     }
 
     /// Starts a node that was stopped, with checkpoints.
-    pub async fn start_with_checkpoints(&self, index: usize, checkpoints: Vec<Checkpoint>) -> Result<Node, StartError> {
-        Box::pin(Node::start(NodeOptions { checkpoints, ..self.options(index, Vec::new()) })).await
+    pub async fn start_with_checkpoints(&self, index: usize, checkpoints: Vec<Checkpoint>) -> Result<Node, NodeError> {
+        let mut builder = self.builder(index, Vec::new());
+        builder.config.checkpoints = checkpoints;
+        builder.start().await
     }
 
     /// Submits a payment to a node, which must accept it.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tempfile::TempDir;
 use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::network::{self, swarm_config, transport};
-use timecoin_node::node::{Node, NodeBuilder, NodeEvent, NodeHandle, NodeOptions};
+use timecoin_node::node::{NodeBuilder, NodeEvent, NodeHandle};
 use timecoin_node::view::ViewEvent;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::validator::Height;
@@ -38,10 +38,9 @@ fn dht(id: PeerId) -> kad::Behaviour<MemoryStore> {
 
 fn builder(cluster: &Cluster, directory: &TempDir) -> NodeBuilder {
     let key = Keypair::generate_ed25519();
-    Node::builder(NodeOptions {
-        bootstrap: cluster.node(0).addresses.clone(),
-        ..NodeOptions::local(Arc::clone(&cluster.genesis), directory.path().to_owned(), key)
-    })
+    let mut builder = NodeBuilder::local(Arc::clone(&cluster.genesis), directory.path().to_owned(), key);
+    builder.config.bootstrap.clone_from(&cluster.node(0).addresses);
+    builder
 }
 
 /// Runs a host that first dials `guest`, and returns the handle of its node.

@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use timecoin_harness::{http, within};
 use timecoin_node::node::Node;
-use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
+use timecoin_node::config::RpcConfig;
+use timecoin_node::rpc::{Calls, RpcServer, serve};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
@@ -37,7 +38,7 @@ fn missing(cause: &Value) -> BTreeSet<PublicKey> {
 
 /// Starts an RPC server for a node.
 pub async fn server_of(node: &Node, stop: &CancellationToken) -> RpcServer {
-    let options = RpcOptions {
+    let options = RpcConfig {
         listen: "127.0.0.1:0".parse().unwrap(),
         cookie: None,
         unsafe_methods: false,

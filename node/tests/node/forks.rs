@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::exit::Exit;
-use timecoin_node::node::StartError;
+use timecoin_node::node::{NodeError, StartError};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;
@@ -39,7 +39,7 @@ async fn a_node_does_not_start_with_a_chain_that_contradicts_a_checkpoint_t_2() 
     let wrong = Checkpoint { hash: BlockHash([1; 32]), ..right };
     let error = cluster.start_with_checkpoints(0, vec![right, wrong]).await.unwrap_err();
     assert!(
-        matches!(error, StartError::OtherHistory { checkpoint, found } if checkpoint == wrong && found == right.hash)
+        matches!(error, NodeError::Start(StartError::OtherHistory { checkpoint, found }) if checkpoint == wrong && found == right.hash)
     );
     let text = error.to_string();
     assert!(text.contains("network.checkpoints") && text.contains("delete the data directory"), "{text}");

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_node::network::{Command, Event, NetworkConfig, RequestKind, listen};
-use timecoin_node::node::{Node, NodeOptions};
-use timecoin_node::rpc::{Pages, RpcOptions};
+use timecoin_node::node::{Node, NodeBuilder};
+use timecoin_node::config::RpcConfig;
 use timecoin_node::store::{SnapshotError, Store, Trust};
 use timecoin_node::sync::SyncState;
 use timecoin_protocol::block::{Block, BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock};
@@ -82,21 +82,10 @@ async fn newer_peer() -> Multiaddr {
 }
 
 async fn start(home: &Path, bootstrap: Vec<Multiaddr>) -> Node {
-    let listen = "127.0.0.1:0".parse().unwrap();
-    let options = NodeOptions {
-        validator_key: Some(own()),
-        history_file: home.join("history"),
-        bootstrap,
-        rpc: Some(RpcOptions {
-            listen,
-            cookie: None,
-            unsafe_methods: true,
-            allowed_hosts: Vec::new(),
-            pages: Pages::default(),
-        }),
-        ..NodeOptions::local(Arc::new(genesis()), home.join("data"), Keypair::generate_ed25519())
-    };
-    Box::pin(Node::start(options)).await.unwrap()
+    let mut builder = NodeBuilder::local(Arc::new(genesis()), home.join("data"), Keypair::generate_ed25519());
+    builder.config.bootstrap = bootstrap;
+    builder.config.rpc = Some(RpcConfig { unsafe_methods: true, ..RpcConfig::new("127.0.0.1:0".parse().unwrap()) });
+    builder.validator(own(), home.join("history")).start().await.unwrap()
 }
 
 async fn ask(node: &Node, method: &str, params: Value) -> String {

@@ -31,9 +31,9 @@ impl Operated {
                        web.enabled = false\nmetrics.listen = '127.0.0.1:0'";
         std::fs::write(&file, format!("{servers}\n{further}")).unwrap();
         let effective = load(&Sources { file: Some(file), ..Sources::default() }).unwrap();
-        let genesis = (*cluster.genesis).clone();
-        let network = GenesisFile { genesis, bootstrap: Vec::new(), checkpoints: Vec::new() };
-        let node = NodeBuilder::from_config_on(&effective, network).unwrap().start().await.unwrap();
+        let network = GenesisFile::new((*cluster.genesis).clone());
+        std::fs::write(home.path().join("genesis.toml"), network.to_toml().unwrap()).unwrap();
+        let node = NodeBuilder::from_config(&effective).unwrap().start().await.unwrap();
         Self { node, _home: home }
     }
 

@@ -5,7 +5,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use timecoin_harness::http::{exchange, post, post_with, request};
 use timecoin_harness::socket::{Socket, body};
-use timecoin_node::rpc::{Pages, RpcOptions, RpcServer};
+use timecoin_node::config::RpcConfig;
+use timecoin_node::rpc::{RpcServer};
 use tokio::net::TcpStream;
 
 const ORIGIN: &str = "Origin: https://wallet.example";
@@ -13,8 +14,8 @@ const ORIGIN: &str = "Origin: https://wallet.example";
 /// Starts a server with a cookie file and an allowed origin. Returns it with the file's content in base64.
 async fn serve(node: &Node) -> (RpcServer, String) {
     let path = node.dir.path().join("cookie");
-    let pages = Pages { origins: vec!["https://wallet.example".to_owned()], may_send: false };
-    let server = node.serve_with(RpcOptions { cookie: Some(path.clone()), pages, ..node.options() }).await;
+    let allowed_origins = vec!["https://wallet.example".to_owned()];
+    let server = node.serve_with(RpcConfig { cookie: Some(path.clone()), allowed_origins, ..node.options() }).await;
     (server, BASE64_STANDARD.encode(std::fs::read_to_string(path).unwrap().trim()))
 }
 

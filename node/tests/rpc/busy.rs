@@ -6,7 +6,8 @@ use std::sync::Arc;
 use timecoin_harness::http::post_with;
 use timecoin_harness::within;
 use timecoin_node::driver::Readers;
-use timecoin_node::rpc::{Calls, PublicOptions, serve_public};
+use timecoin_node::config::PublicRpcConfig;
+use timecoin_node::rpc::{Calls, serve_public};
 use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Event, Path, Status, Time};
@@ -69,8 +70,8 @@ async fn a_flood_of_forged_payments_at_the_public_endpoint_leaves_the_operator_a
         spend([(node.coin(0), COIN_UNITS)], outputs, "", &[&key(signer)], &node.view.genesis_hash)
     });
     let operator = node.serve().await;
-    let mut options = PublicOptions::new("127.0.0.1:0".parse().unwrap()).behind([127, 0, 0, 1].into());
-    options.points_per_second = 1_000_000;
+    let proxies = vec!["127.0.0.1/32".parse().unwrap()];
+    let options = PublicRpcConfig { listen: "127.0.0.1:0".parse().unwrap(), proxies, points_per_second: 1_000_000 };
     let public = serve_public(options, Arc::clone(&node.view), Calls::default(), node.stop.clone()).await.unwrap();
     let mut readers = Readers::new(Arc::clone(&node.view));
     let honest_txid = honest.txid();

@@ -6,7 +6,8 @@ use serde_json::json;
 use std::sync::Arc;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{Response, exchange, get, post, post_with, request, send};
-use timecoin_node::rpc::{Calls, Pages, RpcOptions, serve};
+use timecoin_node::config::RpcConfig;
+use timecoin_node::rpc::{Calls, serve};
 use tokio::net::TcpStream;
 
 const COUNT: &str = r#"{"jsonrpc":"2.0","id":7,"method":"getblockcount"}"#;
@@ -171,8 +172,8 @@ async fn allowed_web_pages_may_read_and_send_only_if_the_operator_wants_it() {
     let origin = "Origin: https://wallet.example";
     for may_send in [false, true] {
         let path = node.dir.path().join("cookie");
-        let pages = Pages { origins: vec!["https://wallet.example".to_owned()], may_send };
-        let options = RpcOptions { pages, cookie: Some(path), unsafe_methods: true, ..node.options() };
+        let allowed_origins = vec!["https://wallet.example".to_owned()];
+        let options = RpcConfig { allowed_origins, origins_may_send: may_send, cookie: Some(path), unsafe_methods: true, ..node.options() };
         let server = node.serve_with(options).await;
         let ask = async |method: &str| {
             let body = format!(r#"{{"jsonrpc":"2.0","id":1,"method":"{method}","params":["00"]}}"#);
@@ -197,7 +198,7 @@ async fn allowed_web_pages_may_read_and_send_only_if_the_operator_wants_it() {
 #[tokio::test]
 async fn an_allowed_host_name_passes() {
     let node = Node::new();
-    let options = RpcOptions { allowed_hosts: vec!["timed".to_owned()], ..node.options() };
+    let options = RpcConfig { allowed_hosts: vec!["timed".to_owned()], ..node.options() };
     let server = node.serve_with(options).await;
     assert_eq!(send(server.address, &request("POST", "/", "timed:9000", &[], COUNT)).await.status, 200);
 }
@@ -210,7 +211,7 @@ fn basic(content: &str) -> String {
 async fn a_server_with_a_cookie_requires_its_password() {
     let node = Node::new();
     let path = node.dir.path().join("cookie");
-    let server = node.serve_with(RpcOptions { cookie: Some(path.clone()), ..node.options() }).await;
+    let server = node.serve_with(RpcConfig { cookie: Some(path.clone()), ..node.options() }).await;
     let response = post(server.address, COUNT).await;
     assert_eq!(response.status, 401);
     assert!(response.header("www-authenticate").is_some_and(|value| value.starts_with("Basic ")));
@@ -226,7 +227,7 @@ async fn a_server_with_a_cookie_requires_its_password() {
 async fn the_cookie_is_gone_after_a_clean_stop() {
     let node = Node::new();
     let path = node.dir.path().join("cookie");
-    let server = node.serve_with(RpcOptions { cookie: Some(path.clone()), ..node.options() }).await;
+    let server = node.serve_with(RpcConfig { cookie: Some(path.clone()), ..node.options() }).await;
     assert!(path.exists());
     node.stop.cancel();
     tokio::time::timeout(WAIT_TIMEOUT, server.ended()).await.expect("the server ends");
@@ -236,8 +237,8 @@ async fn the_cookie_is_gone_after_a_clean_stop() {
 #[tokio::test]
 async fn other_machines_are_not_let_in_without_a_password() {
     let node = Node::new();
-    let options = RpcOptions { listen: "0.0.0.0:0".parse().unwrap(), ..node.options() };
-    let error = serve(options, Arc::clone(&node.view), Calls::default(), node.stop.clone()).await.unwrap_err();
+    let options = RpcConfig { listen: "0.0.0.0:0".parse().unwrap(), ..node.options() };
+    let error = serve(options, None, Arc::clone(&node.view), Calls::default(), node.stop.clone()).await.unwrap_err();
     assert!(error.to_string().contains("without a password"), "{error}");
 }
 
@@ -253,7 +254,7 @@ async fn stop_is_refused_unless_unsafe_methods_are_allowed() {
 #[tokio::test]
 async fn stop_answers_before_the_server_ends() {
     let node = Node::new();
-    let server = node.serve_with(RpcOptions { unsafe_methods: true, ..node.options() }).await;
+    let server = node.serve_with(RpcConfig { unsafe_methods: true, ..node.options() }).await;
     assert_eq!(crate::support::call(&server, "stop", json!([])).await, Ok(json!("timed stopping")));
     assert!(node.stop.is_cancelled());
     tokio::time::timeout(WAIT_TIMEOUT, server.ended()).await.expect("the server ends");
@@ -267,7 +268,7 @@ async fn whoever_may_use_unsafe_methods_cuts_the_node_off_and_others_may_not() {
     assert_eq!(error["data"]["reason"], "unsafe-method");
     assert!(*node.view.network_active.borrow());
 
-    let server = node.serve_with(RpcOptions { unsafe_methods: true, ..node.options() }).await;
+    let server = node.serve_with(RpcConfig { unsafe_methods: true, ..node.options() }).await;
     for state in [false, true] {
         assert_eq!(crate::support::call(&server, "setnetworkactive", json!([state])).await, Ok(json!(state)));
         assert_eq!(*node.view.network_active.borrow(), state);

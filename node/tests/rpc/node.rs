@@ -6,39 +6,32 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use timecoin_harness::{WAIT_TIMEOUT, http, within};
-use timecoin_node::node::{Node, NodeOptions};
-use timecoin_node::rpc::{Pages, RpcOptions};
+use timecoin_node::node::{Node, NodeBuilder};
+use timecoin_node::config::RpcConfig;
 use timecoin_node::store::{HistoryAt, create_history};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{coin, genesis_output, spend};
 
-pub fn options(dir: &Path, cookie: bool) -> NodeOptions {
+pub fn options(dir: &Path, cookie: bool) -> NodeBuilder {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
     let at = HistoryAt { path: dir.join("validator.key.history"), key: key(1).public() };
     if !at.path.exists() {
         create_history(&at).unwrap();
     }
     let genesis = Arc::new(Genesis { time_ms: now as u64, ..genesis() });
-    NodeOptions {
-        validator_key: Some(key(1)),
-        history_file: at.path,
-        archive: true,
-        rpc: Some(RpcOptions {
-            listen: "127.0.0.1:0".parse().unwrap(),
-            cookie: cookie.then(|| dir.join("cookie")),
-            unsafe_methods: true,
-            allowed_hosts: Vec::new(),
-            pages: Pages::default(),
-        }),
-        metrics: Some("127.0.0.1:0".parse().unwrap()),
-        ..NodeOptions::local(genesis, dir.join("data"), libp2p::identity::Keypair::generate_ed25519())
-    }
+    let mut builder = NodeBuilder::local(genesis, dir.join("data"), libp2p::identity::Keypair::generate_ed25519());
+    let listen = "127.0.0.1:0".parse().unwrap();
+    let cookie = cookie.then(|| dir.join("cookie"));
+    builder.config.archive = true;
+    builder.config.rpc = Some(RpcConfig { cookie, unsafe_methods: true, ..RpcConfig::new(listen) });
+    builder.config.metrics = Some(listen);
+    builder.validator(key(1), at.path)
 }
 
-pub async fn start(options: NodeOptions) -> Node {
-    tokio::time::timeout(WAIT_TIMEOUT, Box::pin(Node::start(options))).await.expect("the node starts in time").unwrap()
+pub async fn start(builder: NodeBuilder) -> Node {
+    tokio::time::timeout(WAIT_TIMEOUT, builder.start()).await.expect("the node starts in time").unwrap()
 }
 
 fn payment(genesis: &Genesis) -> Transaction {

@@ -8,14 +8,15 @@ use std::sync::Arc;
 use timecoin_harness::http::{Response, post_with, request, send};
 use timecoin_harness::socket::{CONTINUATION, FIN, Socket, TEXT, body};
 use timecoin_node::network::BootstrapInfo;
-use timecoin_node::rpc::{Calls, PublicOptions, serve_public};
+use timecoin_node::config::PublicRpcConfig;
+use timecoin_node::rpc::{Calls, serve_public};
 use timecoin_node::view::MasternodeEntry;
 use tokio::io::AsyncReadExt;
 
 /// Starts the endpoint behind a proxy on this machine, so that tests can name their clients.
 async fn serve(node: &Node, points_per_second: u32) -> SocketAddr {
-    let mut options = PublicOptions::new("127.0.0.1:0".parse().unwrap()).behind([127, 0, 0, 1].into());
-    options.points_per_second = points_per_second;
+    let proxies = vec!["127.0.0.1/32".parse().unwrap()];
+    let options = PublicRpcConfig { listen: "127.0.0.1:0".parse().unwrap(), proxies, points_per_second };
     serve_public(options, Arc::clone(&node.view), Calls::default(), node.stop.clone()).await.unwrap().address
 }
 

@@ -8,7 +8,8 @@ use jsonrpsee::ws_client::WsClientBuilder;
 use serde_json::{Value, json};
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{Response, request, send};
-use timecoin_node::rpc::{RpcOptions, RpcServer};
+use timecoin_node::config::RpcConfig;
+use timecoin_node::rpc::{RpcServer};
 use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Status};
@@ -109,7 +110,7 @@ fn undeclared_missing_and_mistyped_fields_are_noticed() {
 #[tokio::test]
 async fn every_method_is_routed_and_conforms_with_large_amounts_as_text() {
     let (mut node, paid) = rich_node();
-    let server = node.serve_with(RpcOptions { unsafe_methods: true, ..node.options() }).await;
+    let server = node.serve_with(RpcConfig { unsafe_methods: true, ..node.options() }).await;
     node.commit(std::slice::from_ref(&paid));
     let pooled = node.admit(&node.payment(2, &[node.coin(0)], &[(3, COIN_UNITS - FEE_UNITS)]), Status::Pending);
     let (bytes, mut large) = (hex::encode(encode(&paid)), 0);

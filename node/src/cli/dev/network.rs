@@ -8,7 +8,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::Output;
 use crate::config::history_beside;
 use crate::masternodes::KnownPeers;
-use crate::node::{Node, NodeOptions, StartError, keypair};
+use crate::node::{Node, NodeBuilder, NodeError, StartError, keypair};
 use crate::status::quorum::Heard;
 use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
@@ -55,8 +55,8 @@ impl RunningNetwork {
             let bootstrap = network.nodes.first().map(|first| first.addresses.clone()).unwrap_or_default();
             let directory = node_directory(home, index + 1);
             KnownPeers::new(&directory.join("data")).forget();
-            let started = match options(&directory, &genesis, keys, bootstrap) {
-                Ok(options) => Box::pin(start_node(&options, servers, index, preferred)).await.map_err(Failure::from),
+            let started = match builder(&directory, &genesis, keys, bootstrap) {
+                Ok(builder) => Box::pin(start_node(builder, servers, index, preferred)).await.map_err(Failure::from),
                 Err(failure) => Err(failure),
             };
             match started {
@@ -123,38 +123,25 @@ impl RunningNetwork {
     }
 }
 
-async fn start_node(
-    options: &NodeOptions,
-    servers: &Servers,
-    index: usize,
-    preferred: Ports,
-) -> Result<Node, StartError> {
-    let start = |ports, is_preferred| {
-        let builder = Node::builder(servers.apply(options, ports)).open_rpc();
-        if index == 0 { builder.public_rpc(servers.public(is_preferred)) } else { builder }.launch()
+async fn start_node(mut builder: NodeBuilder, servers: &Servers, index: usize, preferred: Ports) -> Result<Node, NodeError> {
+    let mut start = async |ports, is_preferred| {
+        servers.apply(&mut builder.config, ports);
+        builder.config.public_rpc = (index == 0).then(|| servers.public(is_preferred));
+        builder.start().await
     };
     match start(servers.ports(index, preferred), true).await {
         // Another process may have taken a preferred port since it was probed.
-        Err(StartError::Listen { .. }) => start(servers.ports(index, Ports::default()), false).await,
+        Err(NodeError::Start(StartError::Listen { .. })) => start(servers.ports(index, Ports::default()), false).await,
         result => result,
     }
 }
 
-fn options(
-    directory: &Path,
-    genesis: &Arc<Genesis>,
-    keys: &NodeKeys,
-    bootstrap: Vec<Multiaddr>,
-) -> Result<NodeOptions, Failure> {
-    Ok(NodeOptions {
-        validator_key: Some(keys.validator.clone()),
-        history_file: history_beside(&directory.join("validator.key")),
-        listen: LISTEN.iter().filter_map(|text| text.parse().ok()).collect(),
-        bootstrap,
-        archive: true,
-        keep_epochs: None,
-        ..NodeOptions::local(genesis.clone(), directory.join("data"), keypair(&keys.node)?)
-    })
+fn builder(directory: &Path, genesis: &Arc<Genesis>, keys: &NodeKeys, bootstrap: Vec<Multiaddr>) -> Result<NodeBuilder, Failure> {
+    let mut builder = NodeBuilder::local(genesis.clone(), directory.join("data"), keypair(&keys.node)?);
+    builder.config.listen = LISTEN.iter().filter_map(|text| text.parse().ok()).collect();
+    builder.config.bootstrap = bootstrap;
+    builder.config.archive = true;
+    Ok(builder.validator(keys.validator.clone(), history_beside(&directory.join("validator.key"))))
 }
 
 #[cfg(test)]

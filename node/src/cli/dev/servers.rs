@@ -1,10 +1,9 @@
 //! Addresses and ports of the servers of a development network.
 
 use crate::cli::own_address;
-use crate::config::{host_name, web_origin};
-use crate::node::{Node, NodeOptions};
-use crate::rpc::{Pages, PublicOptions, RpcOptions};
-use crate::web::WebOptions;
+use crate::config::{NodeConfig, PublicRpcConfig, RpcConfig, WebConfig, host_name, web_origin};
+use crate::node::Node;
+use crate::rpc::bounds::PUBLIC_POINTS_PER_SECOND;
 use clap::Args;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
@@ -68,12 +67,10 @@ impl Servers {
 
     /// Returns the public endpoint of node 1: as given by its flag, else on the usual port if that is free
     /// and `is_preferred`.
-    pub fn public(&self, is_preferred: bool) -> PublicOptions {
+    pub fn public(&self, is_preferred: bool) -> PublicRpcConfig {
         let is_usual = is_preferred && self.web_port != Some(0) && self.is_free(PUBLIC_PORT);
-        PublicOptions::new(SocketAddr::new(
-            self.host,
-            self.public_port.unwrap_or(if is_usual { PUBLIC_PORT } else { 0 }),
-        ))
+        let listen = SocketAddr::new(self.host, self.public_port.unwrap_or(if is_usual { PUBLIC_PORT } else { 0 }));
+        PublicRpcConfig { listen, proxies: Vec::new(), points_per_second: PUBLIC_POINTS_PER_SECOND }
     }
 
     fn is_free(&self, port: u16) -> bool {
@@ -81,22 +78,19 @@ impl Servers {
         !flags.contains(&Some(port)) && TcpListener::bind((self.host, port)).is_ok()
     }
 
-    /// Returns `options` with servers on `ports`.
-    pub fn apply(&self, options: &NodeOptions, ports: Ports) -> NodeOptions {
+    /// Gives `config` servers on `ports`.
+    pub fn apply(&self, config: &mut NodeConfig, ports: Ports) {
         let [rpc, metrics, web] = ports.map(|port| SocketAddr::new(self.host, port));
-        NodeOptions {
-            // The money is worthless: no cookie, so that a plain curl command works.
-            rpc: Some(RpcOptions {
-                listen: rpc,
-                cookie: None,
-                unsafe_methods: false,
-                allowed_hosts: self.allow_host.clone(),
-                pages: Pages { origins: self.allow_origin.clone(), may_send: true },
-            }),
-            metrics: Some(metrics),
-            web: Some(WebOptions { listen: web, allowed_hosts: self.allow_host.clone() }),
-            ..options.clone()
-        }
+        // The money is worthless: no cookie, so that a plain curl command works.
+        config.rpc = Some(RpcConfig {
+            may_be_open: true,
+            allowed_hosts: self.allow_host.clone(),
+            allowed_origins: self.allow_origin.clone(),
+            origins_may_send: true,
+            ..RpcConfig::new(rpc)
+        });
+        config.metrics = Some(metrics);
+        config.web = Some(WebConfig { listen: web, allowed_hosts: self.allow_host.clone() });
     }
 }
 

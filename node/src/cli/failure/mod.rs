@@ -122,7 +122,6 @@ impl From<NodeError> for Failure {
             NodeError::Config(error) => error.into(),
             NodeError::Key(error) => error.into(),
             NodeError::Start(error) => error.into(),
-            NodeError::SelfTest(text) => Self::input(text),
         }
     }
 }
@@ -324,6 +323,7 @@ fn exit_of_start(error: &StartError) -> Exit {
         StartError::Listen { source, .. } if source.kind() == ErrorKind::AddrInUse => Exit::InUse,
         StartError::Listen { .. }
         | StartError::Genesis(_)
+        | StartError::SelfTest(_)
         | StartError::OtherHistory { .. }
         | StartError::Outdated { .. } => Exit::Usage,
         StartError::Restore(_) => Exit::Database,

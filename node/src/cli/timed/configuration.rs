@@ -5,8 +5,7 @@ use super::role;
 use crate::cli::failure::Failure;
 use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
 use crate::config::{
-    ConfigError, DEFAULT_FILE, Description, Effective, NodeConfig, Origin, Sources, load, parse, read_genesis,
-    rpc_access,
+    ConfigError, DEFAULT_FILE, GenesisFile, Effective, NodeConfig, Origin, Sources, load, parse, read_genesis,
 };
 use crate::exit::Exit;
 use crate::node::{StartError, check_files, credentials_warning, read_credentials};
@@ -70,12 +69,12 @@ impl CheckArgs {
             }
             notes.push(failure.to_string());
         }
-        if let Some(file) = rpc_access(&effective).credentials_file {
-            match read_credentials(&effective, &file) {
+        if let Some(file) = config.rpc.as_ref().and_then(|rpc| rpc.credentials_file.as_deref()) {
+            match read_credentials(&effective, file) {
                 Err(error) if !self.files && !file.exists() => notes.push(error.to_string()),
                 result => drop(result?),
             }
-            notes.extend(credentials_warning(&file));
+            notes.extend(credentials_warning(file));
         }
         if self.files {
             check_node_key(&config)?;
@@ -112,7 +111,7 @@ fn check_node_key(config: &NodeConfig) -> Result<(), Failure> {
 /// Fails if a start would find that the files do not belong together. Returns a note if the start needs a validator
 /// key that the file lacks, which is no error, since a flag or a variable may name it.
 fn check_start(effective: &Effective, config: &NodeConfig) -> Result<Option<String>, Failure> {
-    let network = Description::read(&config.genesis)?.file;
+    let network = GenesisFile::read(&config.genesis)?;
     let note = role::check(effective, config, &network.genesis).err().map(|_| {
         "the data directory belongs to a validator, but this file names no key; the start fails unless a flag or a \
          variable names one"

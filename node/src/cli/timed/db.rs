@@ -334,7 +334,7 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
         )));
     }
     let retention =
-        arguments.keep_epochs.map(Retention::Epochs).or(arguments.files.retention()?).ok_or(Misuse::Other(
+        arguments.keep_epochs.map(Retention::Epochs).or(config.retention).ok_or(Misuse::Other(
             "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
          --keep-epochs 12`, or give a larger number; node.keep_epochs lets the running node do it",
         ))?;

@@ -2,7 +2,7 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::remedy::NamedNode;
-use crate::config::{Effective, NodeConfig, Override, Retention, Sources, load, parse, process_environment, retention};
+use crate::config::{Effective, NodeConfig, Override, Sources, load, parse, process_environment};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -86,11 +86,6 @@ impl FileFlags {
     /// Returns the configuration of a node from its file, the environment and the flags.
     pub fn read(&self) -> Result<NodeConfig, Failure> {
         Ok(parse(&self.load_with(Vec::new())?)?)
-    }
-
-    /// Reads the limit on old blocks, which [`NodeConfig`] cannot gain.
-    pub(super) fn retention(&self) -> Result<Option<Retention>, Failure> {
-        Ok(retention(&self.load_with(Vec::new())?))
     }
 
     fn load_with(&self, further: Vec<Named>) -> Result<Effective, Failure> {

@@ -12,7 +12,7 @@ use crate::cli::installation::timed_for;
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
 use crate::config::{
-    Description, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_description, retention,
+    GenesisFile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network,
     size_bytes,
 };
 use crate::exit::Exit;
@@ -129,13 +129,13 @@ impl InitArgs {
         let file = genesis_file(directory);
         let names_network = self.network.is_some() || self.genesis.is_some() || !self.bootstrap.is_empty();
         let is_compared = file.exists() && (names_network || self.genesis_hash.is_some());
-        let present = is_compared.then(|| Description::read(&file)).transpose()?;
-        let present_hash = present.as_ref().map(|present| present.file.genesis.hash());
+        let present = is_compared.then(|| GenesisFile::read(&file)).transpose()?;
+        let present_hash = present.as_ref().map(|present| present.genesis.hash());
         if present_hash.zip(self.genesis_hash).is_some_and(|(present, pin)| present != pin) {
             return Err(Misuse::OtherGenesis(directory.to_owned()).into());
         }
         let (network, fetched) = self.find_network(present, output).await?;
-        if network.as_ref().zip(present_hash).is_some_and(|(network, hash)| network.file.genesis.hash() != hash) {
+        if network.as_ref().zip(present_hash).is_some_and(|(network, hash)| network.genesis.hash() != hash) {
             return Err(Misuse::OtherGenesis(directory.to_owned()).into());
         }
         let unwritten = if file.exists() { None } else { network.as_ref() };
@@ -183,11 +183,10 @@ impl InitArgs {
         if self.prune.is_none() && !self.archive {
             return Ok(());
         }
-        let present = load(&Sources { file: Some(config.to_owned()), ..Sources::default() })?;
-        parse(&present)?;
+        let present = parse(&load(&Sources { file: Some(config.to_owned()), ..Sources::default() })?)?;
         let line = match &self.prune {
-            Some(size) if retention(&present) != size_bytes(size).map(Retention::Bytes) => format!("prune = {size:?}"),
-            None if !present.settings.node.archive => "archive = true".to_owned(),
+            Some(size) if present.retention != size_bytes(size).map(Retention::Bytes) => format!("prune = {size:?}"),
+            None if !present.archive => "archive = true".to_owned(),
             _ => return Ok(()),
         };
         Err(Failure::input(format!(
@@ -200,15 +199,15 @@ impl InitArgs {
     /// Returns the network that the flags name, and its source if it was fetched.
     async fn find_network(
         &self,
-        present: Option<Description>,
+        present: Option<GenesisFile>,
         output: Output,
-    ) -> Result<(Option<Description>, Option<Fetched>), Failure> {
+    ) -> Result<(Option<GenesisFile>, Option<Fetched>), Failure> {
         let mut network = match (&self.network, &self.genesis) {
-            (Some(name), _) => public_description(name)?,
+            (Some(name), _) => public_network(name)?,
             (None, Some(path)) if !path.exists() && genesis_hash(&path.to_string_lossy()).is_ok() => {
                 return Err(Misuse::Other("--genesis takes a file; pass a hash with --genesis-hash").into());
             }
-            (None, Some(path)) => Description::read(path)?,
+            (None, Some(path)) => GenesisFile::read(path)?,
             // The hash has confirmed the present file, so no peer needs to be up.
             _ if present.is_some() && self.genesis_hash.is_some() => return Ok((present, None)),
             _ if self.bootstrap.is_empty() && self.genesis_hash.is_none() => return Ok((None, None)),
@@ -219,8 +218,8 @@ impl InitArgs {
                 return Ok((Some(fetched.description.clone()), Some(fetched)));
             }
         };
-        genesis_state(&network.file.genesis).map_err(StartError::Genesis)?;
-        check_pin("the genesis file", &network.file.genesis, self.genesis_hash)?;
+        genesis_state(&network.genesis).map_err(StartError::Genesis)?;
+        check_pin("the genesis file", &network.genesis, self.genesis_hash)?;
         network.add_peers(self.bootstrap.concat());
         Ok((Some(network), None))
     }
@@ -300,7 +299,7 @@ struct NewNode {
     config: PathBuf,
     keys: NodeKeys,
     is_created: bool,
-    network: Option<Description>,
+    network: Option<GenesisFile>,
     /// A sentence about the peers that the network was fetched from.
     trust: Option<String>,
     /// The limit on blocks in a configuration that was just written.
@@ -311,7 +310,7 @@ impl NewNode {
     fn report(&self, output: Output) -> Result<(), Failure> {
         let peer_id = keypair(&self.keys.node)?.public().to_peer_id().to_string();
         let validator_key = self.keys.validator.public();
-        let genesis = self.network.as_ref().map(|network| &network.file.genesis);
+        let genesis = self.network.as_ref().map(|network| &network.genesis);
         let value = json!({
             "created": self.is_created, "config": self.config, "peer_id": peer_id, "validator_key": validator_key,
             "network": genesis.map(|genesis| &genesis.name), "kind": genesis.map(|genesis| genesis.network),

@@ -1,7 +1,7 @@
 //! Gets a network's description from bootstrap peers, and says whom the user trusts for it (N-44).
 
 use crate::cli::failure::{Failure, NETWORK};
-use crate::config::Description;
+use crate::config::GenesisFile;
 use crate::network::{FetchError, LocalAddresses, Outcome, fetch_descriptions};
 use futures::future::join_all;
 use libp2p::{Multiaddr, PeerId};
@@ -24,7 +24,7 @@ const ALTERNATIVES: &str =
 
 /// A description that has the pinned hash, or on which all peers that answered agree.
 pub(super) struct Fetched {
-    pub description: Description,
+    pub description: GenesisFile,
     /// The peers that sent it.
     sources: Vec<PeerId>,
     /// Each peer that sent none or another, with the reason.
@@ -107,7 +107,7 @@ pub(super) async fn fetch(
         }
     }
     // The pin decides, so seeds that still run an earlier network cannot spoil the answer of a current one.
-    let has_pin = |answer: &Answer| Some(answer.description.file.genesis.hash()) == pin;
+    let has_pin = |answer: &Answer| Some(answer.description.genesis.hash()) == pin;
     let is_decided = answers.iter().any(has_pin);
     let stale: Vec<Answer> = answers.extract_if(.., |answer| is_decided && !has_pin(answer)).collect();
     failures.extend(stale.iter().map(|answer| format!("{answer}, not the pinned one, so it is left out")));
@@ -118,8 +118,8 @@ pub(super) async fn fetch(
         );
         return Err(if are_unreachable { no_peer(text) } else { Failure::input(text) });
     };
-    check_answers(&description.file.genesis, &answers, pin, &failures)?;
-    let listed = std::mem::take(&mut description.file.bootstrap);
+    check_answers(&description.genesis, &answers, pin, &failures)?;
+    let listed = std::mem::take(&mut description.bootstrap);
     let is_stale = |address: &Multiaddr| stale.iter().any(|answer| answer.address == *address);
     description.add_peers(peers.iter().cloned().chain(listed).filter(|address| !is_stale(address)));
     let mut sources: Vec<PeerId> = answers.iter().map(|answer| answer.peer).collect();
@@ -137,20 +137,20 @@ fn no_peer(text: String) -> Failure {
 struct Answer {
     address: Multiaddr,
     peer: PeerId,
-    description: Description,
+    description: GenesisFile,
 }
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.address, title(&self.description.file.genesis))
+        write!(f, "{}: {}", self.address, title(&self.description.genesis))
     }
 }
 
 /// Decodes the description from the peer at `source`, and keeps the addresses that are believed.
-fn usable(source: &Multiaddr, bytes: &[u8]) -> Result<Description, String> {
-    let mut description = Description::decode(bytes)?;
-    description.file.bootstrap.retain(|address| LocalAddresses::believes_bootstrap(source, address));
-    description.file.bootstrap.truncate(DESCRIPTION_PEERS_MAX);
+fn usable(source: &Multiaddr, bytes: &[u8]) -> Result<GenesisFile, String> {
+    let mut description = GenesisFile::decode(bytes)?;
+    description.bootstrap.retain(|address| LocalAddresses::believes_bootstrap(source, address));
+    description.bootstrap.truncate(DESCRIPTION_PEERS_MAX);
     if !description.to_toml().is_ok_and(|text| text.len() < TEXT_BYTES_MAX) {
         return Err("its network does not fit a genesis file".to_owned());
     }
@@ -174,7 +174,7 @@ fn check_answers(
             lines()
         )));
     }
-    if answers.iter().any(|answer| answer.description.file.genesis != *genesis) {
+    if answers.iter().any(|answer| answer.description.genesis != *genesis) {
         return Err(Failure::input(format!(
             "the peers disagree about the network, so nothing was written.\n  {}\nAsk the network's operators for \
              its hash, and add --genesis-hash HASH",

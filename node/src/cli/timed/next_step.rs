@@ -7,7 +7,7 @@ use super::join::kind_name;
 use crate::cli::own_address;
 use crate::cli::program::quoted;
 use crate::cli::remedy::installation;
-use crate::config::{Description, NodeConfig, RpcConfig};
+use crate::config::{GenesisFile, NodeConfig, RpcConfig};
 use crate::wallet::{Keystore, format_time, read_address, state_beside};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
@@ -78,7 +78,7 @@ pub(super) async fn to_bond(config: &NodeConfig, client: Client) -> Option<Strin
 
 fn funding(config: &NodeConfig, address: &str, spendable: u64) -> String {
     let missing = format_time(Amount(BOND_UNITS_MIN + UNITS_PER_TIME - spendable));
-    match Description::read(&config.genesis).ok().and_then(|network| network.faucet) {
+    match GenesisFile::read(&config.genesis).ok().and_then(|network| network.faucet) {
         Some(url) => format!(
             "Next: get money from the faucet with `curl -d address={address} {url}`; a bond takes {missing} TIME more."
         ),

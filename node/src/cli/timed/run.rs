@@ -7,7 +7,7 @@ use crate::cli::devnet::write_genesis;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, styled};
 use crate::cli::{STOP_GRACE, json_log, logging};
-use crate::config::{Description, NodeConfig, is_json, parse, public_description};
+use crate::config::{GenesisFile, NodeConfig, is_json, parse, public_network};
 use crate::exit::Exit;
 use crate::node::{Node, NodeBuilder};
 use crate::platform::{ServiceState, StopSignals, allow_many_files, notify_service};
@@ -58,13 +58,13 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     logging::start(&config.log)?;
     let is_fetched = args.fetch_genesis && !config.genesis.exists();
     let network = match &args.network {
-        Some(name) => public_description(name)?,
+        Some(name) => public_network(name)?,
         None if is_fetched => fetch_network(&config, args.genesis_hash).await?,
-        None => Description::read(&config.genesis)?,
+        None => GenesisFile::read(&config.genesis)?,
     };
-    join::check_pin("the genesis file", &network.file.genesis, args.genesis_hash)?;
-    role::check(&effective, &config, &network.file.genesis)?;
-    role::prepare_following(&config, &network.file.genesis);
+    join::check_pin("the genesis file", &network.genesis, args.genesis_hash)?;
+    role::check(&effective, &config, &network.genesis)?;
+    role::prepare_following(&config, &network.genesis);
     let unwritten = is_fetched.then(|| network.clone());
     allow_many_files();
     // Installed before the start, so that a signal during the start is not lost.
@@ -72,7 +72,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     if args.stop_with_stdin {
         signals.watch_stdin().map_err(Failure::Runtime)?;
     }
-    let mut builder = NodeBuilder::from_description(&effective, network)?;
+    let mut builder = NodeBuilder::from_config_on(&effective, network)?;
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
@@ -108,7 +108,7 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
             never = service::show_status(&node.view) => match never {},
             never = progress::show(&node.view, Output { json: output.json || config.log.json }) => match never {},
         }
-        builder = builder.listen_as(&node);
+        builder.listen_as(&node);
         node = tokio::select! {
             node = Box::pin(restart(node, &builder)) => node?,
             () = signals.requested() => return Ok(stop_during_start(&signals)),
@@ -140,7 +140,7 @@ fn stop_during_start(signals: &StopSignals) -> Exit {
 }
 
 /// Fetches the network's description from the configured peers.
-async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<Description, Failure> {
+async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<GenesisFile, Failure> {
     if is_json(&config.genesis) {
         return Err(Misuse::Other("node.genesis names a JSON file, but --fetch-genesis writes TOML").into());
     }
@@ -151,7 +151,7 @@ async fn fetch_network(config: &NodeConfig, pin: Option<GenesisHash>) -> Result<
     }
     let fetched = join::fetch(&config.bootstrap, pin, |text| tracing::warn!("{text}")).await?;
     fetched.failures.iter().for_each(|failure| tracing::warn!("{failure}"));
-    let genesis = &fetched.description.file.genesis;
+    let genesis = &fetched.description.genesis;
     tracing::info!("fetched {}. {}", join::title(genesis), fetched.trust(pin.is_some()));
     Ok(fetched.description)
 }

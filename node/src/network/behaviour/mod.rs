@@ -5,7 +5,7 @@ mod actions;
 use super::address_book::{is_circuit, is_link_local};
 use super::cached_upgrade::CachingHandler;
 use super::circuits::Circuits;
-use super::config::{Extras, NetworkConfig, NetworkError};
+use super::config::{NetworkConfig, NetworkError};
 use super::description::Piece;
 use super::dial_back::DialBacks;
 use super::gossip::Gossip;
@@ -87,8 +87,8 @@ pub struct Behaviour {
 
 impl Behaviour {
     /// Creates a behaviour that connects to no peer until a node is attached.
-    pub(crate) fn new(config: &NetworkConfig, extras: Extras) -> Result<(Self, Port), NetworkError> {
-        let optional = transport::available(&extras.optional_listen);
+    pub(crate) fn new(config: &NetworkConfig) -> Result<(Self, Port), NetworkError> {
+        let optional = transport::available(&config.optional_listen);
         let to_swarm = optional.map(|address| ToSwarm::ListenOn { opts: ListenOpts::new(address.clone()) }).collect();
         let now = Instant::now();
         let counters = Counters::default();
@@ -101,16 +101,16 @@ impl Behaviour {
             let is_enabled = *active.borrow_and_update();
             Some((is_enabled, active))
         });
-        let requests = Requests::new(extras.handles.transfers.clone(), counters.clone());
-        let gossip = Gossip::new(config, counters.clone(), &extras.handles);
-        let orders = extras.handles.peer_control.open();
+        let requests = Requests::new(config.handles.transfers.clone(), counters.clone());
+        let gossip = Gossip::new(config, counters.clone());
+        let orders = config.handles.peer_control.open();
         let behaviour = Self {
             keypair: config.keypair.clone(),
-            protocols: Protocols::new(config, &extras)?,
+            protocols: Protocols::new(config)?,
             circuits: Circuits::new()?,
             dial_backs: DialBacks::new()?,
-            description: Arc::clone(&extras.description),
-            manager: PeerManager::new(config, extras, counters.clone(), now),
+            description: Arc::clone(&config.description),
+            manager: PeerManager::new(config, counters.clone(), now),
             gossip,
             requests,
             commands: Some(commands),

@@ -55,7 +55,8 @@ pub(super) struct Gossip {
 }
 
 impl Gossip {
-    pub(super) fn new(config: &NetworkConfig, counters: Counters, handles: &SwarmHandles) -> Self {
+    pub(super) fn new(config: &NetworkConfig, counters: Counters) -> Self {
+        let handles = &config.handles;
         Self {
             relay: Relay::new(&config.keypair.public().to_peer_id()),
             greetings: handles.greetings.clone(),

@@ -52,7 +52,7 @@ impl PeerManager {
     /// Handles the end of the last connection with a peer.
     pub(crate) fn on_gone(&mut self, id: PeerId, now: Instant) {
         self.config.peer_rules.forget(&id);
-        self.extras.handles.profiles.forget(&id);
+        self.config.handles.profiles.forget(&id);
         self.book.own.forget_report(&id);
         let Some(gone) = self.peers.remove(&id) else { return };
         if self.peers.is_empty() {
@@ -92,7 +92,7 @@ impl PeerManager {
                      see \"A testnet is reset\" in RECOVERY.md"
                 );
                 self.explain(&Target::Peer(id), &remote, &reason);
-                self.actions.extend((!self.extras.keeps_other_peers).then_some(Action::Disconnect(id)));
+                self.actions.extend((!self.config.keeps_other_peers).then_some(Action::Disconnect(id)));
             }
             return false;
         }
@@ -105,7 +105,7 @@ impl PeerManager {
             peer.addresses_changed();
             self.actions.extend(std::mem::take(&mut peer.is_routed).then(|| Action::Route(id, Vec::new())));
         }
-        peer.is_hidden = info.listen_addrs.is_empty() || self.extras.reserved.contains(&id);
+        peer.is_hidden = info.listen_addrs.is_empty() || self.config.reserved.contains(&id);
         match &mut peer.slot {
             _ if peer.handshake >= Handshake::Requests => {}
             // A peer for which we have no free slot may stay only for `VISIT`. Restart that timer now, since on a slow
@@ -136,7 +136,7 @@ impl PeerManager {
             .take(AGENT_CHARS_MAX)
             .collect();
         self.config.peer_rules.identified(id, &self.version, &info.protocols);
-        self.extras.handles.profiles.identified(id, &info.protocols);
+        self.config.handles.profiles.identified(id, &info.protocols);
         self.book.connected(id, addresses);
         if self.config.peers.load().len() < PEERS_WANTED {
             self.publish_peers();
@@ -162,7 +162,7 @@ impl PeerManager {
                 // If we are a validator, gossip our address again. Our first peer needs that, since nobody heard us
                 // while we had no peers. So does a peer of an earlier release, which learns addresses only by gossip.
                 if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
-                    self.extras.handles.greetings.need_gossip();
+                    self.config.handles.greetings.need_gossip();
                 }
             }
         }
@@ -183,7 +183,7 @@ impl PeerManager {
     pub(crate) fn on_votes(&mut self, id: &PeerId, are_relayed: bool, now: Instant) {
         let Some(peer) = self.peers.get_mut(id) else { return };
         let is_delivery = peer.role == Role::Validator || (are_relayed && self.upstreams.contains(id));
-        if is_delivery && self.upstreams.on_delivery(id, peer, self.extras.handles.reception.height(), now) {
+        if is_delivery && self.upstreams.on_delivery(id, peer, self.config.handles.reception.height(), now) {
             self.review_soon(now);
         }
     }

@@ -77,7 +77,7 @@ impl PeerManager {
         // Rejoining takes 20 s, so leave only if we need relays permanently. That is the case if we are no validator,
         // and there are too many validators to connect to all (`is_distant`).
         let is_off_mesh = self.is_distant() && self.upstreams.peers().any(|id| self.upstreams.feed_of(&id).is_some());
-        let breaks = self.extras.handles.reception.breaks();
+        let breaks = self.config.handles.reception.breaks();
         let mut due = Vec::new();
         for (id, peer) in self.peers.iter().filter(|(_, peer)| tells(peer) && peer.takes_part_in_gossip()) {
             // We tell each peer how many other peers deliver votes to us. If that number is low, a peer without a free

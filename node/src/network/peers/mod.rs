@@ -68,7 +68,7 @@ pub(crate) use slots::full_text;
 
 use super::Counters;
 use super::address_book::{AddressBook, LocalAddresses, Target};
-use super::config::{Extras, NetworkConfig};
+use super::config::{NetworkConfig};
 use super::names::network_name;
 use crate::bounds::{CONNECTIONS_PER_PEER_MAX, IDENTIFY_TIMEOUT_MS, PEERS_WANTED, RELAY_SILENCE_MS};
 use arc_swap::ArcSwap;
@@ -131,18 +131,17 @@ pub(super) struct PeerManager {
     is_active: bool,
     /// The settings, and the state that readers share.
     config: NetworkConfig,
-    extras: Extras,
     counters: Counters,
 }
 
 impl PeerManager {
     /// Creates an inactive manager with no connections.
-    pub(super) fn new(config: &NetworkConfig, extras: Extras, counters: Counters, now: Instant) -> Self {
+    pub(super) fn new(config: &NetworkConfig, counters: Counters, now: Instant) -> Self {
         let own = config.keypair.public().to_peer_id();
         let mut book = AddressBook::new(&config.bootstrap, own, now);
         book.own = LocalAddresses::new(&config.external, &config.bootstrap);
-        if extras.is_reserved_only {
-            book.own.hide_behind(extras.reserved.clone());
+        if config.is_reserved_only {
+            book.own.hide_behind(config.reserved.clone());
         }
         Self {
             peers: Peers::default(),
@@ -165,7 +164,6 @@ impl PeerManager {
             dials: HashMap::new(),
             is_active: false,
             config: config.clone(),
-            extras,
             counters,
         }
     }
@@ -220,7 +218,7 @@ impl PeerManager {
         if self.peers.values().any(|peer| peer.role == Role::Validator && is_doubtful(peer)) {
             self.doubted_at = Some(now);
         }
-        let sources = self.extras.handles.reception.sources();
+        let sources = self.config.handles.reception.sources();
         let own = Situation {
             is_validating: self.is_validating(),
             is_root: self.is_root(),
@@ -228,10 +226,10 @@ impl PeerManager {
             sources: sources.as_ref().map_or(&[], |sources| &sources.relays),
             subscribers: &self.subscribers,
             nearest_path: self.peers.values().filter(|peer| peer.is_path()).filter_map(|peer| peer.hops).min(),
-            height: self.extras.handles.reception.height(),
+            height: self.config.handles.reception.height(),
             // Allow a relay two block intervals of silence, plus a margin. There may be no votes between blocks, and
             // the first block of an epoch may come one interval late (B-5).
-            silence_timeout: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.extras.block_interval,
+            silence_timeout: Duration::from_millis(RELAY_SILENCE_MS) + 2 * self.config.block_interval,
             now,
         };
         let before: Vec<PeerId> = self.upstreams.peers().collect();
@@ -274,7 +272,7 @@ impl PeerManager {
     /// Returns whether this node hears validators with a third of the weight directly. Only the driver knows the weights.
     fn is_root(&self) -> bool {
         let has_all = || !self.needs_relays() && self.peers.values().any(|peer| peer.role == Role::Validator);
-        let sources = self.extras.handles.reception.sources();
+        let sources = self.config.handles.reception.sources();
         sources.map_or_else(|| self.is_validating() || has_all(), |sources| sources.has_weak_quorum)
     }
 
@@ -299,7 +297,7 @@ impl PeerManager {
 
     /// Returns whether the operator has reserved a slot for a peer (N-41).
     pub(super) fn is_reserved(&self, peer: &PeerId) -> bool {
-        self.extras.reserved.contains(peer)
+        self.config.reserved.contains(peer)
     }
 
     /// Returns whether a new connection, direct or through a relay, is wanted (N-39, N-41).
@@ -355,7 +353,7 @@ impl PeerManager {
                 }
                 self.actions.push_back(Action::Disconnect(id));
             } else if !peer.is_member() && !peer.is_younger_than(IDENTIFY_TIMEOUT_MS, now) {
-                self.actions.extend((!self.extras.keeps_other_peers).then_some(Action::Disconnect(id)));
+                self.actions.extend((!self.config.keeps_other_peers).then_some(Action::Disconnect(id)));
             }
             if peer.is_path() && peer.is_routed && peer.role != Role::Validator {
                 self.book.note_working(&id, now);

@@ -59,14 +59,14 @@ impl PeerManager {
     /// Returns whether this node must find a further path soon. Peers can claim paths and replay votes, but cannot fake
     /// new blocks. Validators with a third of the weight include one that would send those.
     pub(super) fn lacks_peers(&self) -> bool {
-        let is_starved = self.extras.handles.reception.lacks_blocks() && !self.is_root();
+        let is_starved = self.config.handles.reception.lacks_blocks() && !self.is_root();
         is_starved || self.peers.values().filter(|peer| peer.is_path()).count() < usize::from(PATHS_MIN)
     }
 
     /// Dials and searches for the paths that are missing, or closes one that is surplus.
     pub(super) fn seek_paths(&mut self, now: Instant) {
         let lacks_peers = self.lacks_peers();
-        let is_content = !lacks_peers && !self.extras.handles.reception.lacks_blocks();
+        let is_content = !lacks_peers && !self.config.handles.reception.lacks_blocks();
         if is_content {
             self.seeking.answers.reset();
             self.seeking.lost.clear();
@@ -75,7 +75,7 @@ impl PeerManager {
         // Count the connections to validators that we can give up (`spare`). In a large network, validators have too
         // few slots for all other nodes, so a non-validator that gets votes and blocks keeps only two. Give up none if
         // we have reserved peers: we may be the sentry of a hidden validator, which reaches the others through us.
-        let spares_validators = is_content && self.is_distant() && self.extras.reserved.is_empty();
+        let spares_validators = is_content && self.is_distant() && self.config.reserved.is_empty();
         let all_paths = || self.peers.values().filter(|peer| peer.is_path());
         let validators = all_paths().filter(|peer| peer.role == Role::Validator && !peer.inbound).count();
         let spare = if spares_validators { validators.saturating_sub(usize::from(PATHS_MIN)) } else { 0 };
@@ -87,7 +87,7 @@ impl PeerManager {
         // Pinned peers are always redialled, and never closed as surplus. Without discovery, the node learns of no
         // other peers, so its bootstrap peers are pinned too.
         let added = self.book.added().map(|(peer, _)| peer);
-        let mut pinned: HashSet<PeerId> = added.chain(self.extras.reserved.iter().copied()).collect();
+        let mut pinned: HashSet<PeerId> = added.chain(self.config.reserved.iter().copied()).collect();
         if !self.config.discovery {
             pinned.extend(self.book.bootstrap_peers());
         }
@@ -102,7 +102,7 @@ impl PeerManager {
         // close only one per `PATIENT_INTERVAL`: the validators may all be down, and a new peer would be no better. If
         // we have connections to validators that we do not need (`spare`), close those first.
         let may_replace = paths >= PEERS_WANTED || (spare == 0 && self.seeking.replace_at <= Some(now));
-        let has_source = self.extras.handles.reception.sources().is_some_and(|sources| !sources.relays.is_empty());
+        let has_source = self.config.handles.reception.sources().is_some_and(|sources| !sources.relays.is_empty());
         let is_surplus = |id: &PeerId, peer: &Peer| match peer.hops {
             Some(_) if self.upstreams.contains(id) => false,
             // Disconnect from a validator only once another peer reliably relays votes, or we could miss some (P-10).

@@ -13,18 +13,18 @@ impl PeerManager {
         self.actions.extend(self.peers.iter().map(|(id, peer)| Action::Score(*id, peer.penalty)));
         self.publish_peers();
         self.publish_bootstrap();
-        self.extras.handles.proven_peers.store(Arc::new(self.book.proven()));
+        self.config.handles.proven_peers.store(Arc::new(self.book.proven()));
         // Suspect that a second node uses our network key if the peers that never send us gossipsub subscriptions
         // outnumber the working ones. A peer sends them only on its first connection with a peer id, so we get none if
         // the other node connected first. Count only peers that we dialled, since anyone can connect to us.
         let working = self.peers.values().filter(|peer| !peer.inbound && peer.takes_part_in_gossip()).count();
-        self.extras.is_id_in_use.store(self.book.always_mute() > working, Ordering::Relaxed);
+        self.config.is_id_in_use.store(self.book.always_mute() > working, Ordering::Relaxed);
     }
 
     /// Shows the connected peers to readers. The first few and the last do not wait for a tick, since they
     /// decide whether the node is current.
     pub(super) fn publish_peers(&self) {
-        let shown = self.peers.iter().filter(|(_, peer)| peer.is_member() || !self.extras.keeps_other_peers);
+        let shown = self.peers.iter().filter(|(_, peer)| peer.is_member() || !self.config.keeps_other_peers);
         let mut infos: Vec<_> = shown.map(|(id, peer)| peer.info(id)).collect();
         infos.sort_by(|one, two| one.peer_id.cmp(&two.peer_id));
         self.config.peers.store(Arc::new(infos));
@@ -40,9 +40,9 @@ impl PeerManager {
         let ranked = upward.filter_map(|(id, it)| Some((!self.upstreams.contains(id), it.hops?, it.tie_breaker, *id)));
         let mut uplinks: Vec<_> = ranked.collect();
         uplinks.sort_unstable();
-        let before = self.extras.handles.position.load();
+        let before = self.config.handles.position.load();
         let since = |id| before.uplinks.iter().find(|(other, _)| *other == id).map_or(now, |(_, since)| *since);
-        self.extras.handles.position.store(Arc::new(Position {
+        self.config.handles.position.store(Arc::new(Position {
             places: self.slots.capacity,
             free_places: self.slots.capacity.saturating_sub(slots::holders(&self.peers).count()),
             turned_away: self.slots.turned_away,
@@ -65,7 +65,7 @@ impl PeerManager {
 
     /// Shows this node's addresses to readers.
     pub(in crate::network) fn publish_local_addresses(&self) {
-        let before = self.extras.handles.local_addresses.swap(Arc::new(self.book.own.clone()));
+        let before = self.config.handles.local_addresses.swap(Arc::new(self.book.own.clone()));
         if let Some(learned) = self.book.own.learned().filter(|learned| before.learned().as_ref() != Some(learned)) {
             let address = format!("{learned}/p2p/{}", self.own);
             tracing::info!(address, "this node is behind NAT; others can join through it if its port is forwarded");

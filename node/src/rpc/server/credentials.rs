@@ -14,7 +14,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// Accepted texts of the form `user:password`.
 #[derive(Clone, Default)]
-pub(crate) struct Credentials(pub(super) Vec<String>);
+pub struct Credentials(pub(super) Vec<String>);
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

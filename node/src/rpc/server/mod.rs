@@ -17,88 +17,26 @@ mod subscriber;
 mod websocket;
 
 pub use cookie::COOKIE_USER;
-pub(crate) use credentials::Credentials;
+pub use credentials::Credentials;
 
 use super::bounds::{CONNECTIONS_MAX, PUBLIC_POINTS_PER_SECOND, UNREAD_BYTES_MAX};
 use super::calls::Calls;
 use super::context::{Audience, Context};
 use super::limits::{Limits, Quota, client_address, guest_connections};
+use crate::config::{PublicRpcConfig, RpcConfig};
 use crate::http_server::{self, Hosts};
 use crate::view::View;
 use axum::handler::Handler;
 use cookie::Cookie;
 use gate::{Gate, Service};
 use http::Connection;
-use ipnet::IpNet;
 use std::io::{Error, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-/// Options of the RPC server.
-#[derive(Clone, Debug)]
-pub struct RpcOptions {
-    /// Address; port 0 lets the system choose.
-    pub listen: SocketAddr,
-    /// Path of the cookie file (user `__cookie__`, a random password, mode 0600). `None` disables
-    /// authentication, which is allowed only on loopback.
-    pub cookie: Option<PathBuf>,
-    /// Whether `stop` and the like are allowed.
-    pub unsafe_methods: bool,
-    /// Host names accepted in the `Host` header besides loopback names and the listening address.
-    pub allowed_hosts: Vec<String>,
-    /// Allowed cross-origin pages.
-    pub pages: Pages,
-}
-
-/// Cross-origin web pages that may call without a password.
-#[derive(Clone, Debug, Default)]
-pub struct Pages {
-    /// Their origins, such as `https://wallet.example`.
-    pub origins: Vec<String>,
-    /// Whether they may send signed payments, and not only read.
-    pub may_send: bool,
-}
-
-/// Options of the operator's port that the released [`RpcOptions`] has no fields for.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Passwords {
-    /// Credentials that are accepted besides the cookie.
-    pub(crate) fixed: Option<Credentials>,
-    /// Whether a server without any password may listen on addresses other than loopback. Other machines then get
-    /// only what the public endpoint offers.
-    pub(crate) are_optional: bool,
-}
-
-/// Options of the public endpoint, which serves wallets without a password.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct PublicOptions {
-    /// Address; port 0 lets the system choose.
-    pub listen: SocketAddr,
-    /// Points that each client may spend per second.
-    pub points_per_second: u32,
-    pub(crate) proxies: Vec<IpNet>,
-}
-
-impl PublicOptions {
-    /// Returns the default options for an address.
-    #[must_use]
-    pub const fn new(listen: SocketAddr) -> Self {
-        Self { listen, points_per_second: PUBLIC_POINTS_PER_SECOND, proxies: Vec::new() }
-    }
-
-    /// Adds a proxy whose `X-Forwarded-For` header names the client.
-    #[must_use]
-    pub fn behind(mut self, proxy: std::net::IpAddr) -> Self {
-        self.proxies.push(proxy.into());
-        self
-    }
-}
 
 /// A running RPC server.
 #[derive(Debug)]
@@ -117,33 +55,22 @@ impl RpcServer {
     }
 }
 
-/// Starts the server, counting calls in `calls`. It runs until the `stop` token is cancelled, which
-/// the `stop` method does.
+/// Starts the server, which accepts `credentials` besides its cookie, and counts calls in `calls`. It runs until the
+/// `stop` token is cancelled, which the `stop` method does.
 ///
 /// # Errors
 /// The address cannot be listened on, the cookie file cannot be written, or it would be open to
 /// other machines without a password.
 pub async fn serve(
-    options: RpcOptions,
+    options: RpcConfig,
+    mut credentials: Option<Credentials>,
     view: Arc<View>,
     calls: Calls,
     stop: CancellationToken,
 ) -> Result<RpcServer, Error> {
-    serve_with(options, Passwords::default(), view, calls, stop).await
-}
-
-/// Like [`serve`], with further ways of authentication.
-pub(crate) async fn serve_with(
-    options: RpcOptions,
-    passwords: Passwords,
-    view: Arc<View>,
-    calls: Calls,
-    stop: CancellationToken,
-) -> Result<RpcServer, Error> {
-    let mut credentials = passwords.fixed;
     let has_password = options.cookie.is_some() || credentials.is_some();
     let is_open = !has_password && !options.listen.ip().is_loopback();
-    if is_open && !passwords.are_optional {
+    if is_open && !options.may_be_open {
         let text = format!(
             "RPC on {} would let every machine that reaches it use this node without a password; configure a cookie \
              file, or listen on 127.0.0.1",
@@ -166,7 +93,7 @@ pub(crate) async fn serve_with(
         context: Arc::new(Context::start(audience, &view, calls.clone(), &stop, options.unsafe_methods)),
         limits: Arc::new(limits),
     };
-    let Pages { origins, may_send } = options.pages;
+    let RpcConfig { allowed_origins: origins, origins_may_send: may_send, .. } = options;
     let gate = Gate::Private {
         hosts: Hosts::new(address, &options.allowed_hosts),
         credentials,
@@ -191,7 +118,7 @@ pub(crate) async fn serve_with(
 /// # Errors
 /// The address cannot be listened on.
 pub async fn serve_public(
-    options: PublicOptions,
+    options: PublicRpcConfig,
     view: Arc<View>,
     calls: Calls,
     stop: CancellationToken,

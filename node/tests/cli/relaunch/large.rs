@@ -46,7 +46,7 @@ fn fill(directory: &Path, outputs: usize, owners: usize) -> ChainState {
     let first = (0..count).map(|_| coin(&validator.public(), funds)).chain([bond(validator.public(), BOND_UNITS_MIN)]);
     let genesis = devnet("large", blocks as u64, first);
     let network = genesis.hash();
-    let file = GenesisFile { genesis: genesis.clone(), bootstrap: Vec::new(), checkpoints: Vec::new() };
+    let file = GenesisFile::new(genesis.clone());
     std::fs::write(directory.join("genesis.toml"), file.to_toml().unwrap()).unwrap();
     let history = HistoryAt { path: directory.join("validator.key.history"), key: validator.public() };
     let Opened { mut journal, mut ledger, mut state, .. } =

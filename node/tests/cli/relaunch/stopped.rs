@@ -25,7 +25,7 @@ impl Stopped {
         tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(&home).unwrap();
         let old = read_genesis(&home.path().join("net/genesis.toml")).unwrap();
         // The nodes must not dial the ports that they had when the files were made.
-        let file = GenesisFile { genesis: old.clone(), bootstrap: Vec::new(), checkpoints: Vec::new() };
+        let file = GenesisFile::new(old.clone());
         for node in (1..=4).map(|number| home.path().join(format!("net/node-{number}"))) {
             std::fs::write(node.join("genesis.toml"), file.to_toml().unwrap()).unwrap();
             std::fs::remove_file(node.join("data/peers.json")).unwrap();

@@ -116,7 +116,7 @@ impl Site {
     /// Writes `genesis.toml`, with fast blocks, and copies it to the nodes.
     pub fn launch(&self, nodes: &[&str], mut genesis: Genesis) {
         genesis.params.block_interval_ms = 200;
-        let file = GenesisFile { genesis, bootstrap: Vec::new(), checkpoints: Vec::new() }.to_toml().unwrap();
+        let file = GenesisFile::new(genesis).to_toml().unwrap();
         for directory in nodes.iter().chain(&["."]) {
             std::fs::write(self.path(directory).join("genesis.toml"), &file).unwrap();
         }

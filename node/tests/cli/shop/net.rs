@@ -93,7 +93,7 @@ impl Net {
         change(&mut genesis);
         // This lets the nodes of a mainnet start however old its genesis is (T-3).
         let checkpoints = vec![format!("0:{}:{now_ms}", genesis.hash()).parse().unwrap()];
-        let file = GenesisFile { genesis, bootstrap: Vec::new(), checkpoints };
+        let file = GenesisFile { checkpoints, ..GenesisFile::new(genesis) };
         std::fs::write(path, file.to_toml().unwrap()).unwrap();
         std::fs::write(home.path().join("passphrase"), "correct horse\n").unwrap();
         Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home }

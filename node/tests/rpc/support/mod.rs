@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tempfile::TempDir;
 use timecoin_harness::{http, socket};
-use timecoin_node::rpc::{Calls, Pages, RpcOptions, RpcServer, serve};
+use timecoin_node::config::RpcConfig;
+use timecoin_node::rpc::{Calls, RpcServer, serve};
 use timecoin_node::store::{JournalFile, LedgerStore, Store, SyncTimes};
 use timecoin_node::view::{Call, Outcome, PoolEntry, View, ViewEvent};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -110,22 +111,16 @@ impl Node {
         self.journal.syncs()
     }
 
-    pub fn options(&self) -> RpcOptions {
-        RpcOptions {
-            listen: "127.0.0.1:0".parse().unwrap(),
-            cookie: None,
-            unsafe_methods: false,
-            allowed_hosts: Vec::new(),
-            pages: Pages::default(),
-        }
+    pub fn options(&self) -> RpcConfig {
+        RpcConfig::new("127.0.0.1:0".parse().unwrap())
     }
 
     pub async fn serve(&self) -> RpcServer {
         self.serve_with(self.options()).await
     }
 
-    pub async fn serve_with(&self, options: RpcOptions) -> RpcServer {
-        serve(options, Arc::clone(&self.view), Calls::default(), self.stop.clone()).await.unwrap()
+    pub async fn serve_with(&self, options: RpcConfig) -> RpcServer {
+        serve(options, None, Arc::clone(&self.view), Calls::default(), self.stop.clone()).await.unwrap()
     }
 
     /// Returns the coin `number` of key 2 at genesis.

@@ -5,22 +5,18 @@ use crate::web::site::check;
 use std::sync::Arc;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{exchange, request};
-use timecoin_node::node::{Node, NodeOptions};
-use timecoin_node::web::WebOptions;
+use timecoin_node::node::NodeBuilder;
+use timecoin_node::config::WebConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-fn options(dir: &std::path::Path) -> NodeOptions {
-    let web = WebOptions { listen: "127.0.0.1:0".parse().unwrap(), allowed_hosts: Vec::new() };
-    let key = libp2p::identity::Keypair::generate_ed25519();
-    NodeOptions { web: Some(web), ..NodeOptions::local(Arc::new(genesis()), dir.join("data"), key) }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_serves_pages_without_rpc_and_stops_cleanly_while_somebody_watches() {
     let dir = tempfile::tempdir().unwrap();
-    let mut options = options(dir.path());
-    let node = Box::pin(Node::start(options.clone())).await.unwrap();
+    let key = libp2p::identity::Keypair::generate_ed25519();
+    let mut builder = NodeBuilder::local(Arc::new(genesis()), dir.path().join("data"), key);
+    builder.config.web = Some(WebConfig { listen: "127.0.0.1:0".parse().unwrap(), allowed_hosts: Vec::new() });
+    let node = builder.start().await.unwrap();
     let address = node.web.unwrap();
     let mut browser = TcpStream::connect(address).await.unwrap();
     let ask = |headers: &[&str]| request("GET", "/", &address.to_string(), headers, "");
@@ -30,13 +26,13 @@ async fn a_node_serves_pages_without_rpc_and_stops_cleanly_while_somebody_watche
 
     let version = overview.body.split("data-version=\"").nth(1).unwrap().split('"').next().unwrap();
     browser.write_all(ask(&[&format!("Newer-Than: {version}")]).as_bytes()).await.unwrap();
-    options.listen_as(&node);
+    builder.listen_as(&node);
     assert!(node.stop(WAIT_TIMEOUT).await, "nothing holds the files any more");
     // An unread request may cause a reset, which also counts as closed.
     let closed = tokio::time::timeout(WAIT_TIMEOUT, browser.read_to_end(&mut Vec::new())).await;
     assert!(closed.is_ok(), "the connection is still open");
 
-    let again = Box::pin(Node::start(options)).await.unwrap();
+    let again = builder.start().await.unwrap();
     assert_eq!(again.web, Some(address), "a node that starts again is where it was");
     assert!(again.stop(WAIT_TIMEOUT).await);
 }

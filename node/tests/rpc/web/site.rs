@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use timecoin_harness::html::{links, resolve};
 use timecoin_harness::http::{Response, request, send};
 use timecoin_node::view::{Call, Question};
-use timecoin_node::web::{WebOptions, serve};
+use timecoin_node::config::WebConfig;
+use timecoin_node::web::serve;
 use timecoin_protocol::engine::Support;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::transaction::Transaction;
@@ -30,7 +31,7 @@ impl Site {
         let calls = std::mem::replace(&mut node.calls, mpsc::channel(1).1);
         tokio::spawn(answer(calls, support, node.view.genesis_hash));
         let options =
-            WebOptions { listen: "127.0.0.1:0".parse().unwrap(), allowed_hosts: vec!["pay.example".to_owned()] };
+            WebConfig { listen: "127.0.0.1:0".parse().unwrap(), allowed_hosts: vec!["pay.example".to_owned()] };
         let address = serve(options, node.view.clone(), node.stop.clone()).await.unwrap();
         Self { node, address }
     }

@@ -79,7 +79,7 @@ pub fn assemble(mut founders: Vec<(PathBuf, Founder)>, terms: &Terms) -> Result<
     };
     genesis.check().map_err(|error| Problems(vec![error.into()]))?;
     let bootstrap = founders.into_iter().map(|(_, founder)| founder.node).collect();
-    Ok(GenesisFile { genesis, bootstrap, checkpoints: Vec::new() })
+    Ok(GenesisFile { bootstrap, ..GenesisFile::new(genesis) })
 }
 
 /// Returns the reasons why these validators cannot be in one network.

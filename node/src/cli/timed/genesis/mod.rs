@@ -13,7 +13,7 @@ use crate::cli::failure::launch::{Problem, Problems};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
 use crate::clock::date;
-use crate::config::{Description, GenesisFile, faucet_url};
+use crate::config::{GenesisFile, faucet_url};
 use crate::exit::Exit;
 use crate::node::keypair;
 use crate::wallet::{format_time, parse_amount, read_key};
@@ -262,7 +262,7 @@ impl BuildArgs {
             return Err(Misuse::Other("a mainnet has no faucet; omit --faucet").into());
         }
         self.check_faucet(file.bootstrap.len())?;
-        let network = Description { file, faucet: self.faucet.clone(), wallet: self.wallet.clone() };
+        let network = GenesisFile { faucet: self.faucet.clone(), wallet: self.wallet.clone(), ..file };
         create(&self.output, &network.to_toml()?)?;
         self.start.warn_if_odd(output);
         self.report(&network, output);
@@ -286,8 +286,8 @@ impl BuildArgs {
         Err(Problems(vec![Problem::Faucet { funds: format_time(funds), bond }]))
     }
 
-    fn report(&self, network: &Description, output: Output) {
-        let GenesisFile { genesis, bootstrap, .. } = &network.file;
+    fn report(&self, network: &GenesisFile, output: Output) {
+        let GenesisFile { genesis, bootstrap, .. } = network;
         let bonds = genesis.outputs.iter().filter_map(|output| match output.lock {
             Lock::Bond { validator, owner } => Some((validator, address_text(&owner, genesis.network))),
             _ => None,

@@ -117,7 +117,7 @@ impl BuildArgs {
         let genesis = Genesis { name, time_ms, outputs: allotment.outputs, ..outcome.genesis.clone() };
         genesis.check().map_err(|error| Problems(vec![error.into()]))?;
         let bootstrap = founders.into_iter().map(|(_, founder)| founder.node).collect();
-        let file = GenesisFile { genesis, bootstrap, checkpoints: Vec::new() };
+        let file = GenesisFile { bootstrap, ..GenesisFile::new(genesis) };
         self.write(&file, &outcome.carried)?;
         self.start.warn_if_odd(output);
         self.report(&file.genesis, &outcome, &allotment.dust, output)?;

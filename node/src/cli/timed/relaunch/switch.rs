@@ -165,7 +165,7 @@ fn begin_archive(archive: &Path, node: &NodeConfig, old: GenesisFile, last: Opti
     // The chain never grows, so its last block stays trusted (T-3). Its peers have moved on.
     let last = last.unwrap_or(Checkpoint { height: Height(0), hash: old.genesis.hash().as_block(), time_ms: 0 });
     let checkpoints = vec![Checkpoint { time_ms: u64::MAX, ..last }];
-    let old = GenesisFile { bootstrap: Vec::new(), checkpoints, ..old };
+    let old = GenesisFile { checkpoints, ..GenesisFile::new(old.genesis) };
     publish(&genesis_file(archive), old.to_toml()?.as_bytes())?;
     // A network that was itself relaunched keeps its list, which the new one is about to replace.
     let earlier = read_text(&node.genesis.with_file_name(Carried::FILE)).ok();

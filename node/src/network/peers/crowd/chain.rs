@@ -139,14 +139,14 @@ impl World {
         }
         let Node { manager, height, started, block_at, .. } = &self.nodes[node];
         manager.config.relay_needs.set_own(!missing.is_empty());
-        manager.extras.handles.reception.set_tip(*height, now >= *started.max(block_at) + OVERDUE_AFTER);
+        manager.config.handles.reception.set_tip(*height, now >= *started.max(block_at) + OVERDUE_AFTER);
     }
 
     /// Does the work of `GapDetector`.
     pub fn run_driver(&mut self, node: usize) {
         let now = self.now();
         let manager = &self.nodes[node].manager;
-        let position = manager.extras.handles.position.load_full();
+        let position = manager.config.handles.position.load_full();
         let working = || manager.peers.iter().filter(|(id, peer)| peer.ready && !position.frozen.contains(id));
         let connected = working().filter(|(_, peer)| peer.role == Role::Validator).map(|(id, _)| self.numbers[id]);
         let own = Some(node).filter(|node| *node < self.validators());
@@ -166,7 +166,7 @@ impl World {
         }
         let relays = present.iter().filter(|(_, feed)| feeds[feed] <= now).map(|(id, _)| *id).collect();
         let has_source = has_old_source || !feeds.is_empty();
-        let reception = &manager.extras.handles.reception;
+        let reception = &manager.config.handles.reception;
         let has_changed = reception.set_sources(Sources { has_weak_quorum, relays })
             | reception.set_hearing(has_weak_quorum || (has_source && now < *heard_at + OVERDUE_AFTER));
         if has_changed {

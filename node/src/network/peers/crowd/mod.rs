@@ -55,7 +55,7 @@ fn a_newcomer_gets_the_stored_announcements_and_only_a_first_peer_causes_gossip_
         seed = arrive(&mut world, 1, PUBLIC, &[seed])[0];
         world.run(2);
         assert!(world.nodes[seed].manager.is_validator(&world.id(0)) && world.lasting(0).contains(&seed));
-        assert_eq!(world.nodes[0].manager.extras.handles.greetings.take_need_for_gossip(), is_first);
+        assert_eq!(world.nodes[0].manager.config.handles.greetings.take_need_for_gossip(), is_first);
     }
 }
 

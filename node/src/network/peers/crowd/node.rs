@@ -2,7 +2,7 @@
 
 use crate::bounds::PEERS_MAX;
 use crate::network::peers::PeerManager;
-use crate::network::{Counters, Extras, KnownPeer, NetworkConfig};
+use crate::network::{Counters, KnownPeer, NetworkConfig};
 use libp2p::identity::Keypair;
 use libp2p::kad::KBucketKey;
 use libp2p::swarm::ConnectionId;
@@ -78,7 +78,7 @@ impl Node {
         let key = Keypair::ed25519_from_bytes(secret).unwrap();
         let host = kind.subnet.map_or(format!("11.{}.{}.1", number / 256, number % 256), |net| format!("12.0.{net}.1"));
         Self {
-            manager: PeerManager::new(&config(&key), Extras::default(), Counters::default(), now),
+            manager: PeerManager::new(&config(&key), Counters::default(), now),
             kind,
             life: Life::Stopped,
             seeds: Vec::new(),
@@ -111,10 +111,10 @@ impl Node {
         now: Instant,
     ) {
         let proven = self.manager.book.proven();
-        let config = NetworkConfig { bootstrap, peers_max: self.kind.places, ..config(&self.key) };
-        let extras = Extras { reserved, is_reserved_only: self.kind.is_hidden, ..Extras::default() };
-        extras.handles.reception.set_hearing(false);
-        self.manager = PeerManager::new(&config, extras, Counters::default(), now);
+        let (peers_max, is_reserved_only) = (self.kind.places, self.kind.is_hidden);
+        let config = NetworkConfig { bootstrap, peers_max, reserved, is_reserved_only, ..config(&self.key) };
+        config.handles.reception.set_hearing(false);
+        self.manager = PeerManager::new(&config, Counters::default(), now);
         self.manager.salt = seed;
         self.manager.rng = StdRng::seed_from_u64(seed);
         self.manager.set_active(true, now);

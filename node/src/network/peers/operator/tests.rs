@@ -1,6 +1,6 @@
 use super::*;
 use crate::bounds::BANNED_PEERS_MAX;
-use crate::network::{Counters, Extras, NetworkConfig};
+use crate::network::{Counters, NetworkConfig};
 use libp2p::identity::Keypair;
 use timecoin_protocol::engine::Offence;
 use timecoin_protocol::hash::GenesisHash;
@@ -12,9 +12,12 @@ fn address(port: usize) -> Multiaddr {
     format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()
 }
 
-fn manager(bootstrap: Vec<Multiaddr>, extras: Extras) -> PeerManager {
-    let config = NetworkConfig { bootstrap, ..NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519()) };
-    PeerManager::new(&config, extras, Counters::default(), Instant::now())
+fn config() -> NetworkConfig {
+    NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519())
+}
+
+fn manager(config: NetworkConfig) -> PeerManager {
+    PeerManager::new(&config, Counters::default(), Instant::now())
 }
 
 fn misbehave(manager: &mut PeerManager, peer: PeerId, now: Instant) {
@@ -23,7 +26,7 @@ fn misbehave(manager: &mut PeerManager, peer: PeerId, now: Instant) {
 
 #[test]
 fn the_operator_lifts_an_automatic_ban_n_17() {
-    let (mut manager, peer) = (manager(Vec::new(), Extras::default()), PeerId::random());
+    let (mut manager, peer) = (manager(config()), PeerId::random());
     misbehave(&mut manager, peer, Instant::now());
     assert!(manager.penalties.bans()[0].1.is_automatic);
     assert!(manager.unban_peer(peer).unwrap().is_banned);
@@ -33,7 +36,7 @@ fn the_operator_lifts_an_automatic_ban_n_17() {
 
 #[test]
 fn automatic_bans_never_displace_the_operators_n_17() {
-    let (mut manager, now) = (manager(Vec::new(), Extras::default()), Instant::now());
+    let (mut manager, now) = (manager(config()), Instant::now());
     let peer = PeerId::random();
     manager.ban_peer(peer, Duration::from_secs(1), now).unwrap();
     (0..BANNED_PEERS_MAX + 5).for_each(|_| misbehave(&mut manager, PeerId::random(), now));
@@ -43,7 +46,7 @@ fn automatic_bans_never_displace_the_operators_n_17() {
 
 #[test]
 fn full_tables_refuse_new_entries_and_accept_known_ones() {
-    let (mut manager, now) = (manager(Vec::new(), Extras::default()), Instant::now());
+    let (mut manager, now) = (manager(config()), Instant::now());
     let banned: Vec<PeerId> = (0..OPERATOR_BANS_MAX).map(|_| PeerId::random()).collect();
     assert!(banned.iter().all(|peer| manager.ban_peer(*peer, DAY, now).is_ok()));
     assert_eq!(manager.ban_peer(PeerId::random(), DAY, now), Err(PeerError::TooManyBans));
@@ -60,7 +63,7 @@ fn full_tables_refuse_new_entries_and_accept_known_ones() {
 #[test]
 fn a_dropped_bootstrap_peer_keeps_only_its_configured_address() {
     let peer = PeerId::random();
-    let mut manager = manager(vec![address(1).with(Protocol::P2p(peer))], Extras::default());
+    let mut manager = manager(NetworkConfig { bootstrap: vec![address(1).with(Protocol::P2p(peer))], ..config() });
     for port in [1, 2] {
         manager.add_peer(peer, address(port), Instant::now()).unwrap();
     }
@@ -72,8 +75,7 @@ fn a_dropped_bootstrap_peer_keeps_only_its_configured_address() {
 #[test]
 fn a_hidden_node_adds_only_its_reserved_peers_n_41() {
     let sentry = PeerId::random();
-    let extras = Extras { is_reserved_only: true, reserved: [sentry].into(), ..Extras::default() };
-    let mut manager = manager(Vec::new(), extras);
+    let mut manager = manager(NetworkConfig { is_reserved_only: true, reserved: [sentry].into(), ..config() });
     assert_eq!(manager.add_peer(PeerId::random(), address(1), Instant::now()), Err(PeerError::NotReserved));
     assert!(manager.add_peer(sentry, address(1), Instant::now()).is_ok());
 }
@@ -84,7 +86,7 @@ async fn an_order_without_an_answer_fails_and_has_no_later_effect() {
     assert_eq!(control.ban(peer, DAY).await, Err(PeerError::NoNetwork));
     let mut orders = control.open();
     assert_eq!(control.ban(peer, DAY).await, Err(PeerError::Timeout));
-    let mut manager = manager(Vec::new(), Extras::default());
+    let mut manager = manager(config());
     orders.try_recv().unwrap()(&mut manager, Instant::now());
     assert!(!manager.is_refused(&peer));
     drop(orders);

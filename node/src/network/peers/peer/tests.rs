@@ -2,7 +2,7 @@ use super::*;
 use crate::bounds::{AGENT_CHARS_MAX, IDENTIFY_TIMEOUT_MS};
 use crate::network::names::LINK_STATE;
 use crate::network::peers::{Action, MUTE_TIMEOUT_MS, PeerManager};
-use crate::network::{Counters, Event, Extras, NetworkConfig};
+use crate::network::{Counters, Event, NetworkConfig};
 use libp2p::identity::Keypair;
 use libp2p::{StreamProtocol, identify};
 use timecoin_protocol::hash::GenesisHash;
@@ -19,7 +19,7 @@ impl Fixture {
     fn new() -> Self {
         let config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
         let (key, start) = (Keypair::generate_ed25519(), Instant::now());
-        let mut manager = PeerManager::new(&config, Extras::default(), Counters::default(), start);
+        let mut manager = PeerManager::new(&config, Counters::default(), start);
         let id = key.public().to_peer_id();
         let address: Multiaddr = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
         let endpoint = ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: address };

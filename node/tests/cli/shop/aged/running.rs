@@ -41,7 +41,7 @@ impl Aged {
             // The chain ends with an epoch, so the key has signed nothing that still counts.
             vouch(&HistoryAt { path: directory.join("validator.key.history"), key: key.public() }).unwrap();
         }
-        let file = GenesisFile { genesis: past.genesis.clone(), bootstrap: Vec::new(), checkpoints: Vec::new() };
+        let file = GenesisFile::new(past.genesis.clone());
         std::fs::write(net.path("net/genesis.toml"), file.to_toml().unwrap()).unwrap();
         let place = std::env::var_os("TIMECOIN_AGED_DIR").map(|place| Path::new(&place).join(plan.name));
         // Several tests may write the same plan.
