@@ -143,11 +143,9 @@ pub struct Finality {
     pub height: Option<u64>,
     /// Time from admission to finality at the node, in milliseconds.
     pub finality_ms: Option<u64>,
-    /// Machine-readable reason for a rejection.
-    reason: Option<String>,
     /// Human-readable reason for a rejection.
     reason_text: Option<String>,
-    /// Whether a rejection is for good. Nodes up to 0.2.0 do not say.
+    /// Whether a rejection is for good.
     never_final: Option<bool>,
 }
 
@@ -157,7 +155,6 @@ impl Finality {
             status: status.status.as_str().to_owned(),
             height: status.height.map(|height| height.0),
             finality_ms: times.finality_ms,
-            reason: status.reason,
             reason_text: status.reason_text,
             never_final: status.never_final,
         }
@@ -178,7 +175,7 @@ fn rejected(finality: Finality, txid: &Txid) -> Result<Finality, Error> {
         return Ok(finality);
     }
     let reason = finality.reason_text.unwrap_or_else(|| "no reason given".to_owned());
-    if finality.never_final.unwrap_or(finality.reason.as_deref() == Some("conflict")) {
+    if finality.never_final == Some(true) {
         return Err(Error::Rejected { txid: *txid, reason });
     }
     // This node dropped the payment, but others may still have it.
@@ -190,20 +187,18 @@ pub async fn finality(client: &Client, txid: &Txid) -> Result<Finality, Error> {
     rejected(Finality::of(client.finality(txid).await?), txid)
 }
 
-/// Returns the limits and prices in force, as a node states them. Version 0.1.0 states none.
-pub(crate) fn limits(info: &ChainInfo) -> Limits {
+/// Returns the limits and prices in force, as a node states them.
+pub(crate) fn limits(ChainInfo { rules, .. }: &ChainInfo) -> Limits {
     let mut limits = *RuleSet::FIRST.limits();
-    if let Some(rules) = &info.rules {
-        limits.transaction_bytes_max = rules.transaction_bytes_max;
-        limits.inputs_max = rules.inputs_max;
-        limits.outputs_max = rules.outputs_max;
-        limits.memo_bytes_max = rules.memo_bytes_max;
-        limits.dust_units = rules.dust_units.units();
-        limits.priced_bytes_min = rules.priced_bytes_min;
-        limits.priced_bytes_per_new_output = rules.priced_bytes_per_new_output;
-        limits.bond_units_min = rules.bond_units_min.units();
-        limits.unbonding_units_min = rules.unbonding_units_min.units();
-    }
+    limits.transaction_bytes_max = rules.transaction_bytes_max;
+    limits.inputs_max = rules.inputs_max;
+    limits.outputs_max = rules.outputs_max;
+    limits.memo_bytes_max = rules.memo_bytes_max;
+    limits.dust_units = rules.dust_units.units();
+    limits.priced_bytes_min = rules.priced_bytes_min;
+    limits.priced_bytes_per_new_output = rules.priced_bytes_per_new_output;
+    limits.bond_units_min = rules.bond_units_min.units();
+    limits.unbonding_units_min = rules.unbonding_units_min.units();
     limits
 }
 
@@ -221,8 +216,6 @@ mod tests {
             ("ancestor", Some(true), true),
             ("ancestor", Some(false), false),
             ("evicted", Some(false), false),
-            // Answers of released nodes.
-            ("conflict", None, true),
             ("ancestor", None, false),
             ("fee-too-low", None, false),
             ("expired", None, false),

@@ -69,11 +69,10 @@ impl Balance {
 #[derive(Clone, Debug)]
 pub(crate) struct Survey {
     pub(crate) balance: Balance,
-    /// The spendable units of each address, or `None` if it has no money of any kind. Without a `height`, that may
-    /// also stand for money that is not spendable.
+    /// The spendable units of each address, or `None` if it has no money of any kind.
     pub(crate) spendable: Vec<Option<u64>>,
-    /// The lowest tip that a part was read at. Nodes up to 0.5.0 do not say.
-    pub(crate) height: Option<u64>,
+    /// The lowest tip that a part was read at.
+    pub(crate) height: u64,
     /// Number of addresses up to and including the last one that has been used.
     pub(crate) used: usize,
     /// The first block whose transactions the node knows, if it says. An address that was emptied before that block

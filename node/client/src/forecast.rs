@@ -86,9 +86,9 @@ impl Listed {
     }
 }
 
-/// Returns the rule set that a node names. Nodes of version 0.1.0 name none.
-pub(crate) fn rule_set(number: Option<u32>) -> RuleSet {
-    number.map_or(RuleSet::FIRST, |number| RuleSet::new(number).unwrap_or(RuleSet::NEWEST))
+/// Returns the rule set that a node names, or the newest that this program knows.
+pub(crate) fn rule_set(number: u32) -> RuleSet {
+    RuleSet::new(number).unwrap_or(RuleSet::NEWEST)
 }
 
 /// Returns the share of `weight`, if it can block a quorum.
@@ -223,7 +223,7 @@ impl Chain {
             return Ok(());
         }
         let mut view = self.client().view().await?;
-        let rules = rule_set(view.info.rules.as_ref().map(|rules| rules.set));
+        let rules = rule_set(view.info.rules.set);
         // Under these rules only a key that signs gains weight (V-6).
         if rules.with(&self.genesis().params).weight_steps().is_some() {
             changes.bonded.clear();
@@ -285,7 +285,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_node_without_rule_sets_has_the_first_and_an_unknown_set_counts_as_the_newest() {
-        assert_eq!([None, Some(2), Some(99)].map(|set| rule_set(set).number()), [1, 2, RuleSet::NEWEST.number()]);
+        assert_eq!([1, 2, 99].map(|set| rule_set(set).number()), [1, 2, RuleSet::NEWEST.number()]);
     }
 
     #[test]

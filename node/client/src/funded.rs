@@ -102,15 +102,12 @@ impl Chain {
         if let Some(Active { tip, view, .. }) = active {
             survey.known_from = None;
             survey.view = survey.view.merge(view);
-            survey.height = survey.height.min(Some(tip.height));
+            survey.height = survey.height.min(tip.height);
         }
         let mut rows = stored.clone();
         survey.spread(&asked, &mut rows);
         // An invented height would hide later payments for good.
-        if let Some(height) = survey.height
-            && rows != stored
-            && self.reach(height).await.is_ok()
-        {
+        if rows != stored && self.reach(survey.height).await.is_ok() {
             let block = self.trusted();
             let cache: Cache = (block.height.0, block.time_ms, rows);
             // The directory may be read-only.
@@ -154,7 +151,7 @@ impl Survey {
             } else if units.is_some() {
                 self.used = at + 1;
             }
-            *next = self.height.unwrap_or_default().saturating_add(1);
+            *next = self.height.saturating_add(1);
             self.spendable.push(*units);
         }
     }

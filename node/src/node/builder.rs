@@ -8,12 +8,12 @@ use crate::rpc::Credentials;
 use crate::store::HistoryAt;
 use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
 use libp2p::Multiaddr;
+use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use std::net::Ipv4Addr;
-use timecoin_protocol::genesis::Genesis;
-use libp2p::identity::Keypair;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
 

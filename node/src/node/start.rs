@@ -75,7 +75,8 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let check = move || first_start::check(&builder, has_own_swarm, clock.now().millis()).map(|()| builder);
     let mut builder = blocking(check).await?;
     // The directory from which the node was started may move.
-    for path in builder.validator.iter_mut().map(|(_, history_file)| history_file).chain([&mut builder.config.data_dir]) {
+    for path in builder.validator.iter_mut().map(|(_, history_file)| history_file).chain([&mut builder.config.data_dir])
+    {
         if path.iter().any(|part| part == "..") {
             *path = anchored(path);
         }
@@ -137,7 +138,8 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     let databases = databases(&core.builder, consensus.syncs());
     let has_clients = core.builder.config.rpc.is_some() || core.builder.config.web.is_some();
     core.running.clients = has_clients.then(Workers::for_clients).transpose().map_err(StartError::Thread)?;
-    core.running.public = core.builder.config.public_rpc.is_some().then(Workers::for_public).transpose().map_err(StartError::Thread)?;
+    core.running.public =
+        core.builder.config.public_rpc.is_some().then(Workers::for_public).transpose().map_err(StartError::Thread)?;
     core.start_consensus(consensus, host, calls)?;
     let stop_requests = core.running.stop.child_token();
     let calls = Calls::registered(&mut registry);
@@ -334,7 +336,10 @@ impl Core {
     /// Starts the tasks that write and fetch snapshots, and fetch damaged blocks.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
-        self.spawn("the snapshot writer", keep_within(Arc::clone(&self.view), self.builder.config.retention, stop.clone()));
+        self.spawn(
+            "the snapshot writer",
+            keep_within(Arc::clone(&self.view), self.builder.config.retention, stop.clone()),
+        );
         let repairer = BlockRepairer { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
         self.spawn("the block repairer", repairer.run(stop.clone()));
         if self.builder.config.archive {
@@ -434,11 +439,10 @@ impl Core {
         Ok(Some(address))
     }
 
-    async fn serve_public(
-        &self,
-        calls: Calls,
-    ) -> Result<Option<SocketAddr>, StartError> {
-        let Some((options, workers)) = self.builder.config.public_rpc.clone().zip(self.running.public.as_ref()) else { return Ok(None) };
+    async fn serve_public(&self, calls: Calls) -> Result<Option<SocketAddr>, StartError> {
+        let Some((options, workers)) = self.builder.config.public_rpc.clone().zip(self.running.public.as_ref()) else {
+            return Ok(None);
+        };
         let listen = options.listen;
         let stop = self.running.stop.child_token();
         let server = workers.run(rpc::serve_public(options, Arc::clone(&self.view), calls, stop)).await;

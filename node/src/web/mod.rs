@@ -62,11 +62,7 @@ struct Site {
 ///
 /// # Errors
 /// The address cannot be listened on.
-pub async fn serve(
-    options: WebConfig,
-    view: Arc<View>,
-    stop: CancellationToken,
-) -> Result<SocketAddr, std::io::Error> {
+pub async fn serve(options: WebConfig, view: Arc<View>, stop: CancellationToken) -> Result<SocketAddr, std::io::Error> {
     let listener = TcpListener::bind(options.listen).await?;
     let address = listener.local_addr()?;
     let activity = Arc::new(Activity::default());

@@ -91,7 +91,11 @@ fn lists_and_switches_come_from_the_environment_too() {
 fn an_empty_variable_empties_a_list_of_the_file() {
     let (_directory, mut sources) = file_with("[rpc]\nallowed_hosts = [\"a\", \"b\"]\n");
     sources.environment = vec![("TIMED_RPC__ALLOWED_HOSTS".into(), "c".into())];
-    assert_eq!(parse(&load(&sources).unwrap()).unwrap().rpc.unwrap().allowed_hosts, ["c"], "lists are replaced, not joined");
+    assert_eq!(
+        parse(&load(&sources).unwrap()).unwrap().rpc.unwrap().allowed_hosts,
+        ["c"],
+        "lists are replaced, not joined"
+    );
     sources.environment = vec![("TIMED_RPC__ALLOWED_HOSTS".into(), String::new())];
     assert!(parse(&load(&sources).unwrap()).unwrap().rpc.unwrap().allowed_hosts.is_empty());
 }

@@ -199,7 +199,9 @@ impl Cluster {
         let builder = self.builder(index, bootstrap);
         let node = within("the directory to be free", async || match builder.start().await {
             Ok(node) => Some(node),
-            Err(NodeError::Start(StartError::Store(StoreError::InUse { .. } | StoreError::HistoryInUse { .. }))) => None,
+            Err(NodeError::Start(StartError::Store(StoreError::InUse { .. } | StoreError::HistoryInUse { .. }))) => {
+                None
+            }
             Err(error) => panic!("node {index}: {error}"),
         })
         .await;

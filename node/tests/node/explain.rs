@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use timecoin_harness::{http, within};
-use timecoin_node::node::Node;
 use timecoin_node::config::RpcConfig;
+use timecoin_node::node::Node;
 use timecoin_node::rpc::{Calls, RpcServer, serve};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::Status;
@@ -38,14 +38,8 @@ fn missing(cause: &Value) -> BTreeSet<PublicKey> {
 
 /// Starts an RPC server for a node.
 pub async fn server_of(node: &Node, stop: &CancellationToken) -> RpcServer {
-    let options = RpcConfig {
-        listen: "127.0.0.1:0".parse().unwrap(),
-        cookie: None,
-        unsafe_methods: false,
-        allowed_hosts: Vec::new(),
-        pages: Pages::default(),
-    };
-    serve(options, Arc::clone(&node.view), Calls::default(), stop.clone()).await.unwrap()
+    let options = RpcConfig::new("127.0.0.1:0".parse().unwrap());
+    serve(options, None, Arc::clone(&node.view), Calls::default(), stop.clone()).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

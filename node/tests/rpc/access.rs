@@ -6,7 +6,7 @@ use serde_json::json;
 use timecoin_harness::http::{exchange, post, post_with, request};
 use timecoin_harness::socket::{Socket, body};
 use timecoin_node::config::RpcConfig;
-use timecoin_node::rpc::{RpcServer};
+use timecoin_node::rpc::RpcServer;
 use tokio::net::TcpStream;
 
 const ORIGIN: &str = "Origin: https://wallet.example";

@@ -173,7 +173,13 @@ async fn allowed_web_pages_may_read_and_send_only_if_the_operator_wants_it() {
     for may_send in [false, true] {
         let path = node.dir.path().join("cookie");
         let allowed_origins = vec!["https://wallet.example".to_owned()];
-        let options = RpcConfig { allowed_origins, origins_may_send: may_send, cookie: Some(path), unsafe_methods: true, ..node.options() };
+        let options = RpcConfig {
+            allowed_origins,
+            origins_may_send: may_send,
+            cookie: Some(path),
+            unsafe_methods: true,
+            ..node.options()
+        };
         let server = node.serve_with(options).await;
         let ask = async |method: &str| {
             let body = format!(r#"{{"jsonrpc":"2.0","id":1,"method":"{method}","params":["00"]}}"#);

@@ -138,7 +138,7 @@ async fn the_reference_describes_every_metric_as_it_is() {
     node.view.watched.store(Arc::new(vec![WatchedValidator { name: "own".into(), key: key(1).public() }]));
     let mut registry = Registry::default();
     let calls = Calls::registered(&mut registry);
-    let rpc = rpc::serve(node.options(), Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
+    let rpc = rpc::serve(node.options(), None, Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
     call(&rpc, "getblockcount", json!([])).await.unwrap();
     node.view.participation.store(Arc::new(vec![Participation { key: key(1).public(), blocks: 1, signed: 1 }]));
     node.view.peers.store(Arc::new(vec![PeerInfo {
@@ -170,7 +170,7 @@ async fn latencies_keep_their_released_buckets_and_have_narrow_ones() {
     let node = Node::new();
     let mut registry = Registry::default();
     let calls = Calls::registered(&mut registry);
-    let rpc = rpc::serve(node.options(), Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
+    let rpc = rpc::serve(node.options(), None, Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
     call(&rpc, "getblockcount", json!([])).await.unwrap();
     let text = get(serve_with(&node, registry).await, "/metrics").await.body;
     let turns = "0.001 0.002 0.004 0.008 0.016 0.032 0.064 0.128 0.256 0.512 1.024 2.048";

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{Response, request, send};
 use timecoin_node::config::RpcConfig;
-use timecoin_node::rpc::{RpcServer};
+use timecoin_node::rpc::RpcServer;
 use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Status};

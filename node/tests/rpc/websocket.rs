@@ -65,7 +65,7 @@ async fn calls_run_only_as_fast_as_their_responses_are_read() {
     let node = Node::new();
     let mut registry = Registry::default();
     let calls = Calls::registered(&mut registry);
-    let server = serve(node.options(), Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
+    let server = serve(node.options(), None, Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
     let mut socket = Socket::open(server.address, &[]).await.unwrap();
     for _ in 0..CALLS {
         socket.send(FIN | TEXT, body("rpc.discover", json!([])).as_bytes()).await;

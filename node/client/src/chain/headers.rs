@@ -3,7 +3,7 @@
 //! The ways are tried in the order of their cost:
 //!
 //! 1. A quorum of the trusted set has signed the header or its parent. That needs no call.
-//! 2. The node names the headers between, in pieces. With a node up to 0.4.0, the wallet bisects instead.
+//! 2. The node names the headers between, in pieces. If it names none, the wallet bisects instead.
 //! 3. On a testnet, whose sets never expire, the path from genesis leads over blocks that the node has pruned.
 //! 4. Parent hashes lead down to an old header, block by block.
 //!

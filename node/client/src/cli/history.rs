@@ -2,7 +2,7 @@
 
 use super::node_args::NodeArgs;
 use super::output::{Output, print, table};
-use super::period::{Books, NO_TIP, Period, await_block, beginning};
+use super::period::{Books, Period, await_block, beginning};
 use super::search::Found;
 use super::source::WalletSource;
 use crate::exit::Exit;
@@ -124,9 +124,6 @@ impl HistoryArgs {
         let Books { since, until, is_partial, is_early, source, balances, entries } = books;
         source.ensure_whole(None)?;
         let (opening, closing) = balances.ok_or_else(|| Error::internal("a whole period has no balances"))?;
-        if source.listing.tip.is_none() {
-            output.warn(NO_TIP);
-        }
         if is_early {
             output.warn(&format!("the opening balance is that of the genesis: {}", beginning(chain)));
         }

@@ -133,10 +133,6 @@ pub(super) fn beginning(chain: &Chain) -> String {
     )
 }
 
-/// The warning about an export from a node that names no tip.
-pub(super) const NO_TIP: &str = "this node is of version 0.4.0 or older, and names no height with its lists. If a gateway \
-    spreads the calls over several nodes, the balances may be wrong; upgrade them, or ask one directly";
-
 /// Waits for a block that is dated `time_ms` or later, and for a current node if the block `must_be_recent`. Returns its height and its time.
 pub(super) async fn await_block(chain: &Chain, time_ms: u64, must_be_recent: bool) -> Result<(u64, u64), Error> {
     let watch = Stopwatch::start(chain.host());

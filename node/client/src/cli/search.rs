@@ -89,15 +89,6 @@ impl WalletSource {
         };
         let recheck = if is_thorough { Recheck::All } else { Recheck::Funded };
         let (owners, survey) = chain.search(&counter, file.count(), extent, recheck, derive).await?;
-        if survey.height.is_none()
-            && survey.spendable.len() == ADDRESSES_MAX
-            && counter.notes(chain.host()).await?.searched() < ADDRESSES_MAX
-        {
-            output.note(
-                "this wallet may be a restored one, so it covers all 10,000 addresses. That is slow at a node of \
-                 version 0.5.0 or older; use a newer one",
-            );
-        }
         Ok(Found { born_ms: counter.notes(chain.host()).await?.born_ms(), chain, owners, survey })
     }
 }

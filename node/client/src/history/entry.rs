@@ -32,7 +32,7 @@ pub struct Entry {
     /// The figures for accounts.
     #[serde(flatten, skip_deserializing)]
     pub booking: Booking,
-    /// The memo according to the node, until the entry is checked. Nodes up to 0.2.0 list none.
+    /// The memo according to the node, until the entry is checked.
     #[serde(skip)]
     pub(crate) listed_memo: Option<Vec<u8>>,
 }

@@ -4,12 +4,10 @@
 //! Behind a gateway, each page may come from another node. So each names its own tip. A list is complete up to the
 //! lowest tip of its first pages. A later page counts only if its node has reached the block at which it begins, and it
 //! repeats the last entry of the page before, which a node that lags cannot do.
-//!
-//! Nodes up to 0.4.0 name no tip, so their lists count as complete only well below the height from a separate call.
 
 use super::{Entry, Extent};
 use crate::funded::flagged;
-use crate::rpc::{Backoff, Dialect, History, HistoryEntry, PageRequest, SERVES_OLD_NODES, Tip, View};
+use crate::rpc::{ADDRESSES_PER_CALL, Backoff, History, HistoryEntry, PageRequest, Tip, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error};
 use std::cmp::Reverse;
@@ -22,8 +20,6 @@ use timecoin_protocol::validator::Height;
 const PAGE: usize = 1_000;
 /// Default size of the first page of a list that begins at a height. Each further one is ten times as large.
 const FIRST_PAGE: usize = 10;
-/// Maximum number of epochs by which progress stays behind a node that names no tip. Nodes keep at least twice as many.
-const MARGIN_EPOCHS_MAX: u64 = 6;
 
 /// The transactions to list.
 #[derive(Clone, Copy)]
@@ -32,13 +28,13 @@ pub(crate) struct Query<'a> {
     pub(crate) extent: Extent,
     /// Height of the oldest block of interest.
     pub(crate) from: u64,
-    /// The memo of interest, or empty for all. Old nodes list no memos, so others may remain.
+    /// The memo of interest, or empty for all.
     pub(crate) memo: &'a [u8],
     /// Size of the first page, if `from` is set.
     pub(crate) first_page: usize,
-    /// The height that a node must have reached, if it names its tip.
+    /// The height that a node must have reached.
     pub(crate) tip_min: u64,
-    /// Number of the newest transactions in no block that each call asks for. Old nodes list all.
+    /// Number of the newest transactions in no block that each call asks for.
     pub(crate) pool_limit: Option<usize>,
     /// Whether [`Tip::total`] is wanted.
     pub(crate) wants_total: bool,
@@ -49,12 +45,19 @@ pub(crate) struct Query<'a> {
 pub(crate) struct Listing {
     pub(crate) entries: Vec<Entry>,
     pub(crate) view: View,
-    /// The block up to which the list is complete. Nodes up to 0.4.0 do not say.
-    pub(crate) tip: Option<Tip>,
-    /// The height from which the nodes know all transactions. Nodes up to 0.2.0 do not say.
-    pub(super) known_from: Option<u64>,
+    /// The block up to which the list is complete.
+    pub(crate) tip: Tip,
+    /// The height from which the nodes know all transactions.
+    pub(crate) known_from: u64,
     /// The time after which they do.
     pub(super) known_from_ms: Option<u64>,
+}
+
+impl Listing {
+    /// Returns the height up to which the list has all transactions, so that they need never be listed again.
+    pub(crate) const fn complete_up_to(&self) -> u64 {
+        self.view.info.blocks.0
+    }
 }
 
 /// The next page of some addresses.
@@ -86,9 +89,9 @@ impl Cursor {
     }
 
     /// Returns whether the node of a page has reached the block at which the page should begin.
-    fn is_reached(&self, query: &Query<'_>, page: &History, tip: Option<Tip>) -> bool {
+    fn is_reached(&self, query: &Query<'_>, page: &History) -> bool {
         let needed = self.before.map_or(query.tip_min, |before| before.height.0);
-        tip.is_none_or(|tip| tip.height >= needed)
+        page.tip.height >= needed
             && self.overlap.is_none_or(|txid| page.transactions.first().is_some_and(|first| first.txid == txid))
     }
 }
@@ -137,7 +140,9 @@ impl Chain {
             && !is_removed(Safeguard::ActivityTip)
         {
             // A later block may pay an address that was left out.
-            listing.tip = listing.tip.map(|tip| if active.tip.height < tip.height { active.tip } else { tip });
+            if active.tip.height < listing.tip.height {
+                listing.tip = active.tip;
+            }
             listing.view = listing.view.merge(active.view);
         }
         Ok(listing)
@@ -145,18 +150,8 @@ impl Chain {
 
     /// Asks about each of the query's addresses.
     async fn list_each(&self, query: Query<'_>) -> Result<Listing, Error> {
-        let mut dialect = Dialect::default();
-        loop {
-            match self.list_in(dialect, query).await {
-                Err(Error::Rpc(failure)) => dialect = dialect.after(&failure, query.memo).ok_or(failure)?,
-                listing => return listing,
-            }
-        }
-    }
-
-    async fn list_in(&self, dialect: Dialect, query: Query<'_>) -> Result<Listing, Error> {
         let cursor = |owners| Cursor { addresses: self.addresses(owners), before: None, overlap: None, found: 0 };
-        let mut cursors: Vec<Cursor> = query.owners.chunks(dialect.addresses_max()).map(cursor).collect();
+        let mut cursors: Vec<Cursor> = query.owners.chunks(ADDRESSES_PER_CALL).map(cursor).collect();
         let mut limit = match query.extent {
             _ if query.from > 0 => query.first_page,
             Extent { rewards: true, count, .. } => count.clamp(2, PAGE),
@@ -167,32 +162,36 @@ impl Chain {
         let mut backoff = Backoff::new(self.host());
         loop {
             let requests = cursors.iter().map(|cursor| cursor.request(&query, limit)).collect();
-            let (view, answers) = self.client().history_pages(dialect, requests).await?;
+            let (view, answers) = self.client().history_pages(requests).await?;
             self.ensure_same_network(&view)?;
             let mut sum = match listing.take() {
                 Some(sum) => Listing { view: sum.view.merge(view), ..sum },
-                None => Listing { entries: Vec::new(), view, tip: None, known_from: Some(0), known_from_ms: Some(0) },
+                None => {
+                    Listing { entries: Vec::new(), tip: Tip::of(&view), view, known_from: 0, known_from_ms: Some(0) }
+                }
             };
             let mut lag = None;
             for (cursor, answer) in std::mem::take(&mut cursors).into_iter().zip(answers) {
-                let (tip, page) = answer?;
-                let tip = if is_removed(Safeguard::OwnTip) { None } else { tip };
-                let source = tip.into_iter().fold(sum.view.clone(), |view, tip| tip.view(view));
+                let mut page = answer?;
+                if is_removed(Safeguard::OwnTip) {
+                    page.tip.height = page.tip.height.max(sum.view.info.blocks.0);
+                }
+                let source = page.tip.view(sum.view.clone());
                 self.ensure_same_network(&source)?;
-                if !cursor.is_reached(&query, &page, tip) {
+                if !cursor.is_reached(&query, &page) {
                     lag = Some(source.behind());
                     cursors.push(cursor);
                     continue;
                 }
                 backoff = Backoff::new(self.host());
                 if cursor.before.is_none() {
-                    tips.extend(tip);
+                    tips.push(page.tip);
                 }
-                cursors.extend(self.add_page(&mut sum, query, cursor, page, tip)?);
+                cursors.extend(self.add_page(&mut sum, query, cursor, page)?);
             }
             if cursors.is_empty() {
-                let tip = Tip::common(&tips, &sum.entries);
-                let view = tip.into_iter().fold(sum.view, |view, tip| tip.view(view));
+                let tip = Tip::common(&tips, &sum.entries).unwrap_or(sum.tip);
+                let view = tip.view(sum.view);
                 return Ok(Listing { entries: newest(merge(sum.entries), query.extent.count), view, tip, ..sum });
             }
             listing = Some(sum);
@@ -207,23 +206,10 @@ impl Chain {
     /// Returns whether the owners may have had money before the block `first`, according to a node.
     pub(crate) async fn had_money(&self, owners: &[Owner], first: u64) -> Result<bool, Error> {
         let listing = self.list(Query { from: first, wants_total: true, ..Query::new(owners, Extent::ALL) }).await?;
-        let Some(Tip { height, total: Some(total), .. }) = listing.tip else { return Ok(true) };
+        let Tip { height, total: Some(total), .. } = listing.tip else { return Ok(true) };
         let in_blocks = listing.entries.iter().filter(|entry| entry.height.is_some_and(|at| at <= height));
         let gained = in_blocks.map(|entry| Some(i128::from(entry.received) - i128::from(entry.spent?)));
         Ok(gained.sum::<Option<i128>>() != Some(total.into()))
-    }
-
-    /// Returns the height up to which a list has all transactions, so that they need never be listed again.
-    pub(crate) fn complete_up_to(&self, listing: &Listing) -> u64 {
-        let height = listing.view.info.blocks.0;
-        if listing.tip.is_some() || is_removed(Safeguard::OwnTip) {
-            return height;
-        }
-        // The height may be that of another node than the list, so the margin is the lag that still counts as healthy.
-        let params = &self.genesis().params;
-        let margin = self.tip_age_ms_max() / params.block_interval_ms.max(1);
-        let margin = margin.min(params.epoch_blocks.saturating_mul(MARGIN_EPOCHS_MAX));
-        if listing.view.info.initialblockdownload { 0 } else { height.saturating_sub(margin) }
     }
 
     /// Adds a page to a list. Returns the cursor of the next page, if that is of interest.
@@ -233,14 +219,13 @@ impl Chain {
         query: Query<'_>,
         at: Cursor,
         page: History,
-        tip: Option<Tip>,
     ) -> Result<Option<Cursor>, Error> {
         let newest = page.transactions.first().and_then(|entry| entry.height);
-        if tip.is_some_and(|tip| newest > Some(Height(tip.height))) {
+        if newest > Some(Height(page.tip.height)) {
             return Err(self.unproven("its history goes beyond its last block"));
         }
-        // One node's word does not cover the page of another, which may have pruned and not say so.
-        sum.known_from = sum.known_from.zip(page.known_from).map(|(one, other)| one.max(other.0));
+        // One node's word does not cover the page of another, which may have pruned.
+        sum.known_from = sum.known_from.max(page.known_from.0);
         sum.known_from_ms = sum.known_from_ms.zip(page.known_from_ms).map(|(one, other)| one.max(other));
         let next = page.next.or(page.earlier).filter(|next| next.height.0 >= query.from);
         let goes_on = next.is_some() && page.transactions.last().is_none_or(|last| query.is_recent(last));
@@ -268,11 +253,7 @@ impl Chain {
     /// Fails unless the node of a list has all blocks from the height `from` on, or all that are
     /// later than `since_ms`.
     pub(crate) async fn ensure_complete(&self, listing: &Listing, from: u64, since_ms: u64) -> Result<(), Error> {
-        let below = match listing.known_from {
-            Some(height) => height,
-            None if SERVES_OLD_NODES => self.client().known_from(&listing.view).await?,
-            None => u64::MAX,
-        };
+        let below = listing.known_from;
         if below <= from.max(1) || is_removed(Safeguard::MissingBlocks) {
             return Ok(());
         }

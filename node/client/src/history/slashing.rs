@@ -130,7 +130,7 @@ impl Chain {
         }
         let is_cut = entries.len() >= query.extent.count;
         let cut_at = if is_cut { entries.last().map_or(0, height_of) } else { 0 };
-        let first = cut_at.max(listing.first_block());
+        let first = cut_at.max(listing.known_from);
         let known: Vec<&Entry> = later.iter().chain(&*entries).filter(|entry| height_of(entry) >= first).collect();
         let mut stakes = Stakes::unspent(self, query.owners, slashings);
         stakes.follow(&known, tip).await?;

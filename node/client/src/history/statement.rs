@@ -10,9 +10,6 @@ use crate::{Chain, Error};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
 
-/// Number of tries to list the payments at a node up to 0.4.0 while the balance stands still.
-const QUIET_TRIES: usize = 3;
-
 /// Checked entries with their balances.
 pub(crate) struct Statement {
     /// The entries, newest first. Those without a date came after the statement's block.
@@ -62,14 +59,6 @@ impl Statement {
 enum Anchor {
     Genesis,
     LastBlock,
-    LastPayment,
-}
-
-impl Listing {
-    /// Returns the height from which the list has all transactions.
-    pub(crate) fn first_block(&self) -> u64 {
-        self.known_from.unwrap_or(self.view.info.first_block.0)
-    }
 }
 
 impl Chain {
@@ -125,7 +114,7 @@ impl Chain {
     pub(crate) async fn excerpt(&self, query: Query<'_>) -> Result<Statement, Error> {
         let mut listing = self.list(Query { wants_total: true, ..query }).await?;
         let mut entries = self.checked(std::mem::take(&mut listing.entries), query.owners, None).await?;
-        let money = listing.tip.and_then(|tip| tip.total);
+        let money = listing.tip.total;
         let provision = Box::pin(self.book_slashings(&mut entries, &listing, query, u64::MAX, money)).await?;
         Ok(Statement {
             missing_below: self.missing_below(&listing, &entries, query.extent).await,
@@ -139,7 +128,7 @@ impl Chain {
     }
 
     async fn missing_below(&self, listing: &Listing, entries: &[Entry], extent: Extent) -> Option<u64> {
-        let first = listing.first_block();
+        let first = listing.known_from;
         let is_full =
             entries.len() >= extent.count && entries.iter().all(|entry| entry.height.is_none_or(|at| at >= first));
         let is_whole =
@@ -147,7 +136,7 @@ impl Chain {
         (!is_whole).then_some(first)
     }
 
-    /// Returns all transactions since the query's date, and with nodes up to 0.4.0 possibly older ones.
+    /// Returns all transactions since the query's date.
     pub(crate) async fn statement(&self, query: Query<'_>) -> Result<Statement, Error> {
         Box::pin(self.statement_until(query, u64::MAX)).await
     }
@@ -157,12 +146,11 @@ impl Chain {
     /// Later transactions only lead back from the node's total. That is the node's word, so they need no proof either.
     pub(crate) async fn statement_until(&self, query: Query<'_>, until_ms: u64) -> Result<Statement, Error> {
         let (mut listing, anchor, units) = Box::pin(self.list_with_balance(query)).await?;
-        let last_block = listing.tip.map_or(u64::MAX, |tip| tip.height);
+        let last_block = listing.tip.height;
         let is_wanted = |entry: &Entry| until_ms == u64::MAX || entry.time_ms.is_some_and(|time_ms| time_ms < until_ms);
         let needs_proof = |entry: &Entry| match anchor {
             Anchor::Genesis => is_wanted(entry),
             Anchor::LastBlock => is_wanted(entry) || entry.height.is_some() && entry.spent.is_none(),
-            Anchor::LastPayment => true,
         };
         let mut entries = Vec::new();
         let listed = std::mem::take(&mut listing.entries);
@@ -177,20 +165,18 @@ impl Chain {
                 entries.push(entry);
             }
         }
-        let query = if matches!(anchor, Anchor::Genesis) { Query { extent: Extent::ALL, ..query } } else { query };
         let provision = Box::pin(self.book_slashings(&mut entries, &listing, query, until_ms, units)).await?;
         // The node's total counts slashed outputs in full.
         let units = match anchor {
             Anchor::LastBlock => units.and_then(|units| units.checked_sub(provision.units)),
-            _ => units,
+            Anchor::Genesis => units,
         };
         // Older entries lie before a gap, so their balances are unknown.
         let is_counted =
-            |entry: &&mut Entry| entry.is_final() && entry.height.is_none_or(|at| at >= listing.first_block());
+            |entry: &&mut Entry| entry.is_final() && entry.height.is_none_or(|at| at >= listing.known_from);
         let is_later = |entry: &&mut Entry| match anchor {
             Anchor::Genesis => true,
             Anchor::LastBlock => entry.booking.date.is_none(),
-            Anchor::LastPayment => false,
         };
         let (later, earlier): (Vec<_>, Vec<_>) = entries.iter_mut().filter(is_counted).partition(is_later);
         let mut balance = units;
@@ -217,31 +203,14 @@ impl Chain {
     }
 
     /// Lists transactions, with a balance that fits the list if there is one.
-    async fn list_with_balance(&self, mut query: Query<'_>) -> Result<(Listing, Anchor, Option<u64>), Error> {
-        query.wants_total = true;
-        let mut before = None;
-        let mut tries = 0;
-        loop {
-            let listing = self.list(query).await?;
-            let has_all_blocks = listing.first_block() <= 1;
-            if has_all_blocks && query.extent == Extent::ALL {
-                let initial = self.genesis().outputs.iter().filter(|output| query.owners.contains(output.lock.owner()));
-                return Ok((listing, Anchor::Genesis, Some(sum(initial))));
-            }
-            if let Some(tip) = listing.tip {
-                return Ok((listing, Anchor::LastBlock, tip.total));
-            }
-            if has_all_blocks {
-                query.extent = Extent::ALL;
-                continue;
-            }
-            let after = Some(self.survey_once(query.owners).await?.balance.total());
-            if before == after || tries == QUIET_TRIES {
-                return Ok((listing, Anchor::LastPayment, if before == after { after } else { None }));
-            }
-            before = after;
-            tries += 1;
+    async fn list_with_balance(&self, query: Query<'_>) -> Result<(Listing, Anchor, Option<u64>), Error> {
+        let listing = self.list(Query { wants_total: true, ..query }).await?;
+        if listing.known_from <= 1 && query.extent == Extent::ALL {
+            let initial = self.genesis().outputs.iter().filter(|output| query.owners.contains(output.lock.owner()));
+            return Ok((listing, Anchor::Genesis, Some(sum(initial))));
         }
+        let total = listing.tip.total;
+        Ok((listing, Anchor::LastBlock, total))
     }
 }
 

@@ -213,29 +213,29 @@ impl Search<'_> {
         // Search up to the gap limit, since a copy of the wallet may have paid from an address unused here.
         let owners = self.wallet.keys.owners(self.addresses + GAP);
         let mut listing = self.list(&owners, progress.next).await?;
-        if listing.first_block() < progress.lacks_below {
+        if listing.known_from < progress.lacks_below {
             // This node has old blocks that the node of an earlier search lacked, so search again from the start.
             progress = Progress { payments: progress.payments, ..Progress::default() };
             listing = self.list(&owners, 0).await?;
         }
         let mut gap = chain.ensure_complete(&listing, progress.next, 0).await.err();
-        let mut next = progress.next.max(chain.complete_up_to(&listing).saturating_add(1));
+        let mut next = progress.next.max(listing.complete_up_to().saturating_add(1));
         // The saved progress covers only the addresses known at that time. Search newer ones from the first block.
         let added = owners.get(progress.addresses..).filter(|added| progress.next > 0 && !added.is_empty());
         if let Some(added) = added {
             let mut earlier = self.list(added, 0).await?;
             if let Err(lack) = chain.ensure_complete(&earlier, 0, 0).await {
-                progress.lacks_below = progress.lacks_below.max(earlier.first_block());
+                progress.lacks_below = progress.lacks_below.max(earlier.known_from);
                 // The search covers the addresses in use (`self.addresses`) and a window of unused ones, which moves
                 // with each new address. Report the missing blocks only if an address in use was never searched.
                 // Otherwise each move of that window would bring the warning back.
                 gap = gap.or((self.addresses > progress.addresses).then_some(lack));
             }
-            next = next.min(chain.complete_up_to(&earlier).saturating_add(1));
+            next = next.min(earlier.complete_up_to().saturating_add(1));
             listing.entries.append(&mut earlier.entries);
         }
         if gap.is_some() {
-            progress.lacks_below = progress.lacks_below.max(listing.first_block());
+            progress.lacks_below = progress.lacks_below.max(listing.known_from);
         }
         let is_worth_saving =
             gap.is_some() || added.is_some() || listing.entries.len() >= SAVE_AFTER || self.has_many_addresses();

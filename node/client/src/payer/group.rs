@@ -19,7 +19,7 @@ pub(crate) fn group_rules(network: NetworkKind) -> String {
 
 /// Returns the reason why no group can pay on a node's network, if there is one.
 pub(crate) fn groups_frozen(info: &ChainInfo) -> Option<String> {
-    let present = info.rules.as_ref().map_or(RuleSet::FIRST.number(), |rules| rules.set);
+    let present = info.rules.set;
     if present >= RuleSet::GROUPS.number() {
         return None;
     }

@@ -15,13 +15,13 @@ pub(crate) struct ChainInfo {
     pub(crate) chain: NetworkKind,
     pub(crate) genesis_hash: GenesisHash,
     pub(crate) blocks: Height,
-    #[serde(default)]
     pub(crate) first_block: Height,
     #[serde(default)]
     pub(crate) gaps: Vec<Gap>,
     pub(crate) time_ms: u64,
     pub(crate) initialblockdownload: bool,
-    pub(crate) rules: Option<Rules>,
+    pub(crate) rules: Rules,
+    #[cfg(not(target_family = "wasm"))]
     #[serde(default)]
     pub(crate) warnings: Vec<String>,
 }
@@ -49,7 +49,8 @@ pub(crate) struct History {
     pub(crate) transactions: Vec<HistoryEntry>,
     pub(crate) next: Option<Position>,
     pub(crate) earlier: Option<Position>,
-    pub(crate) known_from: Option<Height>,
+    pub(crate) tip: super::Tip,
+    pub(crate) known_from: Height,
     pub(crate) known_from_ms: Option<u64>,
 }
 

@@ -38,7 +38,7 @@ impl Client {
     /// The node does not answer.
     pub async fn wallet_page(&self) -> Result<Option<String>, RpcFailure> {
         match self.ask::<Option<String>>("getwalletpage", json!([])).await {
-            // Earlier releases lack the method.
+            // A gateway may allow only some methods.
             Err(RpcFailure::Refused(_)) => Ok(None),
             answer => Ok(answer?.and_then(|url| read_page_url(&url).ok())),
         }
@@ -106,7 +106,7 @@ impl Client {
         answer.and_then(|[entry]: [_; 1]| CommittedHeader::of(entry)).is_ok_and(|entry| entry.header.time_ms == time_ms)
     }
 
-    /// Returns the next headers on the way from a trusted height to `goal`. Nodes up to 0.4.0 suggest none.
+    /// Returns the next headers on the way from a trusted height to `goal`. A node may suggest none.
     pub(crate) async fn header_path(&self, trusted: Height, goal: Height) -> Result<Vec<SignedHeader>, RpcFailure> {
         let method = "getheaderpath";
         let piece: Vec<api::SignedHeader> = match self.ask_expecting(method, json!([trusted, goal])).await {
@@ -137,27 +137,5 @@ impl Client {
             .pointer("/tx/0")
             .and_then(crate::json::read)
             .ok_or(RpcFailure::Answer { method: BLOCK, what: "the coinbase" })
-    }
-
-    /// Returns the height from which a node knows all transactions, if its answer does not say so. Nodes up to 0.2.0
-    /// may hold the block of their snapshot without listing its payments.
-    pub(crate) async fn known_from(&self, view: &View) -> Result<u64, RpcFailure> {
-        let mut first = view.info.first_block.0;
-        // Version 0.1.0 does not name its first block.
-        if first == 0 && view.info.blocks.0 > 0 {
-            let mut missing = 0;
-            let mut present = view.info.blocks.0;
-            first = 1;
-            while present - missing > 1 {
-                match self.call(BLOCK, json!([first, 1])).await {
-                    Ok(_) => present = first,
-                    Err(RpcFailure::Refused(_)) => missing = first,
-                    Err(failure) => return Err(failure),
-                }
-                first = missing.midpoint(present);
-            }
-            first = present;
-        }
-        Ok(if first > 1 { first.saturating_add(1) } else { 1 })
     }
 }

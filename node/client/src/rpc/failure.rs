@@ -54,6 +54,9 @@ pub enum RpcFailure {
         /// The unexpected field.
         what: &'static str,
     },
+    /// The node lacks a call or a field that the last release has.
+    #[error("the node is too old for this wallet; upgrade it, or ask another one")]
+    Outdated,
 }
 
 /// An error returned by the node.
@@ -93,7 +96,7 @@ impl RpcFailure {
         match self {
             Self::Unreachable { .. } | Self::NoCookie(_) => Exit::Unreachable,
             Self::Url { .. } | Self::Access { .. } | Self::Forbidden { .. } => Exit::Usage,
-            Self::Refused(_) | Self::Answer { .. } => Exit::Runtime,
+            Self::Refused(_) | Self::Answer { .. } | Self::Outdated => Exit::Runtime,
         }
     }
 
@@ -111,7 +114,7 @@ impl RpcFailure {
                     .to_owned(),
             ),
             Self::Refused(rejection) => rejection.data.get("hint").and_then(Value::as_str).map(printable),
-            Self::Url { .. } | Self::Forbidden { .. } | Self::Answer { .. } => None,
+            Self::Url { .. } | Self::Forbidden { .. } | Self::Answer { .. } | Self::Outdated => None,
         }
     }
 }

@@ -1,16 +1,16 @@
 //! Calls about the transactions of addresses.
 
-use super::client::{Answer, Call};
-use super::{Client, Each, History, Refusal, RpcFailure, View};
+use super::client::Call;
+use super::{Client, Each, History, RpcFailure, View};
 use serde::Deserialize;
 use serde_json::json;
 use timecoin_api::Position;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
-pub(super) const HISTORY: &str = "getaddresshistory";
+const HISTORY: &str = "getaddresshistory";
 /// Maximum number of addresses in one call.
-const ADDRESSES_PER_CALL: usize = 100;
+pub(crate) const ADDRESSES_PER_CALL: usize = 100;
 /// Length of the prefixes by which `getactivity` names addresses, in bytes.
 const PREFIX_BYTES: usize = 4;
 /// Maximum number of prefixes that a node lists.
@@ -32,6 +32,11 @@ pub(crate) struct Tip {
 }
 
 impl Tip {
+    /// Returns the tip of a list without addresses.
+    pub(crate) const fn of(View { info, .. }: &View) -> Self {
+        Self { genesis_hash: info.genesis_hash, height: info.blocks.0, time_ms: info.time_ms, total: Some(0) }
+    }
+
     /// Returns the state of an answer's node, as far as the answer shows it.
     pub(crate) fn view(self, mut view: View) -> View {
         view.info.genesis_hash = self.genesis_hash;
@@ -41,37 +46,7 @@ impl Tip {
     }
 }
 
-/// The parameters of `getaddresshistory` that a node understands, newest first. All pages of a list use one dialect,
-/// since that decides how the addresses are grouped.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Dialect {
-    #[default]
-    Tip,
-    Memo,
-    AddressList,
-    OneAddress,
-}
-
-impl Dialect {
-    /// Returns the dialect in which to list again after a failure, if an older node would fail so.
-    pub(crate) fn after(self, failure: &RpcFailure, memo: &[u8]) -> Option<Self> {
-        match self {
-            _ if !super::SERVES_OLD_NODES || !matches!(failure, RpcFailure::Refused(_)) => None,
-            Self::Tip if !failure.is(Refusal::BadParameter) => None,
-            Self::Tip if !memo.is_empty() => Some(Self::Memo),
-            Self::Tip | Self::Memo => Some(Self::AddressList),
-            Self::AddressList => Some(Self::OneAddress),
-            Self::OneAddress => None,
-        }
-    }
-
-    /// Returns the maximum number of addresses of one page.
-    pub(crate) fn addresses_max(self) -> usize {
-        if self == Self::OneAddress { 1 } else { ADDRESSES_PER_CALL }
-    }
-}
-
-/// The request for one page of a history. Older dialects ignore the fields from `memo` on.
+/// The request for one page of a history.
 pub(crate) struct PageRequest<'a> {
     pub(crate) addresses: &'a [String],
     pub(crate) limit: usize,
@@ -84,22 +59,15 @@ pub(crate) struct PageRequest<'a> {
 }
 
 impl PageRequest<'_> {
-    fn call(&self, dialect: Dialect) -> Call {
+    fn call(&self) -> Call {
         let addresses = if let [only] = self.addresses { json!(only) } else { json!(self.addresses) };
         let memo = json!((!self.memo.is_empty()).then(|| hex::encode(self.memo)));
-        let mut params = vec![addresses, json!(self.limit), json!(self.before)];
-        match dialect {
-            Dialect::Tip => params.extend([memo, json!(true), json!(self.wants_total), json!(self.pool_limit)]),
-            Dialect::Memo => params.push(memo),
-            Dialect::AddressList | Dialect::OneAddress => {}
-        }
-        (HISTORY, params.into())
+        (HISTORY, json!([addresses, self.limit, self.before, memo, true, self.wants_total, self.pool_limit]))
     }
 }
 
 impl Client {
-    /// Returns all slashings, or `None` if the node refuses. Nodes up to 0.5.0 do, and so may a gateway that allows only
-    /// their methods.
+    /// Returns all slashings, or `None` if the node refuses, as a gateway may that allows only some methods.
     pub(crate) async fn slashed_stake(&self) -> Result<Option<timecoin_api::SlashedStake>, RpcFailure> {
         match self.ask("getslashedstake", json!([])).await {
             Err(failure) if failure.may_lack_method() => Ok(None),
@@ -108,7 +76,7 @@ impl Client {
     }
 
     /// Returns the sorted [`prefix`] of all addresses with a transaction in the pool, or from the block `from` on. Returns `None`
-    /// if there are over `limit`, or the node cannot tell, like those up to 0.5.0.
+    /// if there are over `limit`, or the node cannot tell.
     pub(crate) async fn activity(&self, from: u64, limit: usize) -> Result<Option<(View, Tip, Vec<u64>)>, RpcFailure> {
         let (view, mut answers) = match self.batch(vec![("getactivity", json!([from, limit.min(PREFIXES_MAX)]))]).await
         {
@@ -123,14 +91,12 @@ impl Client {
         }))
     }
 
-    /// Returns pages of histories from one batch. Nodes up to 0.4.0 name no tip.
+    /// Returns pages of histories from one batch.
     pub(crate) async fn history_pages(
         &self,
-        dialect: Dialect,
         requests: Vec<PageRequest<'_>>,
-    ) -> Result<(View, Each<(Option<Tip>, History)>), RpcFailure> {
-        let (view, answers) = self.batch(requests.iter().map(|request| request.call(dialect)).collect()).await?;
-        let page = |answer: Answer| Ok((answer.field("tip"), answer.parse()?));
-        Ok((view, answers.into_iter().map(page).collect()))
+    ) -> Result<(View, Each<History>), RpcFailure> {
+        let (view, answers) = self.batch(requests.iter().map(PageRequest::call).collect()).await?;
+        Ok((view, answers.into_iter().map(|answer| answer.of_present_node()?.parse()).collect()))
     }
 }

@@ -1,7 +1,7 @@
 //! The wallet's only way to a node: a typed function for each JSON-RPC method.
 //!
-//! The rules about money should not depend on the spelling of a call, or on the version of the node that answers it.
-//! So method names, positional parameters, the reasons of refusals and the dialects of older nodes all stay in here.
+//! The rules about money should not depend on the spelling of a call. So method names, positional parameters and the
+//! reasons of refusals all stay in here.
 //!
 //! | file | job |
 //! |---|---|
@@ -13,8 +13,8 @@
 //! # Invariants
 //!
 //! - An answer is the node's word. [`Chain`](crate::Chain) checks proofs.
-//! - No dialect is remembered, since a gateway may send the next call to another version. Each call begins with the
-//!   newest form, and falls back when that is refused.
+//! - The calls are those of the last release. A node that lacks a parameter or a field gets no second, older form, since
+//!   the answer to that could not be shown to be complete.
 
 mod answers;
 mod blocks;
@@ -36,7 +36,7 @@ pub(crate) use client::{Backoff, LAG_WAIT, View};
 pub(crate) use client::{CALL_TIMEOUT, UNCHECKED};
 pub(crate) use failure::checkpoint_hint;
 pub use failure::{Rejection, RpcFailure};
-pub(crate) use history::{Dialect, PageRequest, Tip, prefix};
+pub(crate) use history::{ADDRESSES_PER_CALL, PageRequest, Tip, prefix};
 pub(crate) use refusal::Refusal;
 pub(crate) use sending::{Obstacle, Sent};
 pub(crate) use transactions::Presence;
@@ -62,6 +62,3 @@ pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
 fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T, RpcFailure> {
     from_hex(hex).ok_or(RpcFailure::Answer { method, what: "an encoded record" })
 }
-
-/// Whether calls are repeated in the forms that nodes up to 0.4.0 understand. Browsers have no room for that.
-pub(crate) const SERVES_OLD_NODES: bool = cfg!(not(target_family = "wasm"));

@@ -1,23 +1,16 @@
 //! Calls about the money of addresses, and about fees.
 
-use super::history::HISTORY;
-use super::{Client, Each, History, ListedOutput, RpcFailure, View};
+use super::{Client, Each, ListedOutput, RpcFailure, View};
 use crate::account::Unspent;
-use crate::balance::{Balance, GAP, Survey};
+use crate::balance::{Balance, Survey};
 use serde_json::json;
-use timecoin_api::{self as api, BalanceSum, PoolInfo};
+use timecoin_api::{BalanceSum, PoolInfo};
 use timecoin_protocol::transaction::Input;
 
 const UNSPENT: &str = "listunspent";
 const POOL: &str = "getmempoolinfo";
 /// Number of addresses in one call of `sumbalances`. They fit a request to a public endpoint.
 const ADDRESSES_PER_SUM: usize = 800;
-
-impl Survey {
-    fn empty(view: View) -> Self {
-        Self { balance: Balance::default(), spendable: Vec::new(), height: None, used: 0, known_from: None, view }
-    }
-}
 
 impl Client {
     /// Returns the minimum fee rate, in units per byte.
@@ -66,15 +59,21 @@ impl Client {
         let parts = || addresses.chunks(ADDRESSES_PER_SUM);
         let (view, answers) = self.batch(parts().map(|part| (method, json!([part]))).collect()).await?;
         check(&view)?;
-        if super::SERVES_OLD_NODES && answers.iter().any(|answer| answer.refusal().is_some()) {
-            return self.survey_singly(addresses).await;
-        }
         // The survey is only as good as its worst answer: it gets the lowest tip, and the highest `known_from`.
-        let mut survey = Survey { height: Some(u64::MAX), known_from: Some(1), ..Survey::empty(view) };
+        let mut survey = Survey {
+            balance: Balance::default(),
+            spendable: Vec::new(),
+            height: u64::MAX,
+            used: 0,
+            known_from: Some(1),
+            view,
+        };
         for (answer, part) in answers.into_iter().zip(parts()) {
-            survey.height = survey.height.min(answer.field("height"));
+            let answer = answer.of_present_node()?;
+            let height = answer.field("height");
             let funded: Vec<usize> = answer.field("funded").unwrap_or_default();
             let sum: BalanceSum = answer.parse()?;
+            survey.height = survey.height.min(height.ok_or(RpcFailure::Outdated)?);
             if sum.spendable.len() != part.len() || sum.used > part.len() {
                 return Err(RpcFailure::Answer { method, what: "an address" });
             }
@@ -86,38 +85,6 @@ impl Client {
             survey.known_from = survey.known_from.max(Some(sum.known_from.0));
             for (at, amount) in sum.spendable.iter().enumerate() {
                 survey.spendable.push(Some(amount.units()).filter(|units| *units > 0 || funded.contains(&at)));
-            }
-        }
-        Ok(survey)
-    }
-
-    /// Asks a node that lacks `sumbalances`.
-    async fn survey_singly(&self, addresses: &[String]) -> Result<Survey, RpcFailure> {
-        let (view, answers) =
-            self.batch(addresses.iter().map(|address| ("getbalance", json!([address]))).collect()).await?;
-        let mut survey = Survey::empty(view);
-        for answer in answers {
-            let balance: api::Balance = answer.parse()?;
-            survey.balance = survey.balance.plus(balance);
-            let is_funded = balance != api::Balance::default();
-            survey.spendable.push(is_funded.then_some(balance.spendable.units()));
-            if is_funded {
-                survey.used = survey.spendable.len();
-            }
-        }
-        // An address that was used and then emptied shows only in its history. Asking for all histories would take too
-        // long, so look only within the gap limit after the last used address, until no further one is found.
-        while addresses.len() > 1 && survey.used < addresses.len() {
-            let start = survey.used;
-            let calls = addresses.iter().skip(start).take(GAP).map(|address| (HISTORY, json!([address, 1]))).collect();
-            for (count, answer) in (1..).zip(self.batch(calls).await?.1) {
-                let history: History = answer.parse()?;
-                if !history.pool.is_empty() || !history.transactions.is_empty() {
-                    survey.used = start + count;
-                }
-            }
-            if survey.used == start {
-                break;
             }
         }
         Ok(survey)

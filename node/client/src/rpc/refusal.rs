@@ -14,7 +14,7 @@ const RATE_LIMITED: i32 = -32_005;
 pub(crate) enum Refusal {
     /// The node does not offer the method.
     UnknownMethod,
-    /// A parameter is malformed. Older nodes refuse later parameters so, before they do anything else.
+    /// A parameter is malformed. A node refuses parameters that are too new for it so.
     BadParameter,
     /// The client has exceeded its rate at a public endpoint.
     RateLimited {

@@ -1,6 +1,5 @@
 //! Calls that hand a transaction to a node.
 
-use super::transactions::AWAITED_FINALITY;
 use super::{Client, Refusal, RpcFailure};
 use crate::error::missing;
 use crate::text::printable;
@@ -11,9 +10,6 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
-
-/// JSON-RPC's error code for unknown or malformed parameters.
-const INVALID_PARAMS: i32 = -32_602;
 
 /// A transaction that a node has taken.
 pub(crate) enum Sent {
@@ -67,16 +63,8 @@ fn raised_ceiling(transaction: &Transaction, max_fee: Option<Amount>) -> Option<
 impl Client {
     /// Hands a transaction to a node, and replaces the node's fee ceiling by `max_fee` if necessary.
     pub(crate) async fn submit(&self, transaction: &Transaction, max_fee: Option<Amount>) -> Result<(), RpcFailure> {
-        let method = "sendrawtransaction";
-        let bytes = hex::encode(encode(transaction));
-        if raised_ceiling(transaction, max_fee).is_some() {
-            match self.call(method, json!([bytes, max_fee])).await {
-                // Older nodes have neither the ceiling nor the parameter.
-                Err(RpcFailure::Refused(rejection)) if rejection.code == INVALID_PARAMS => {}
-                answer => return answer.map(drop),
-            }
-        }
-        self.call(method, json!([bytes])).await.map(drop)
+        let params = json!([hex::encode(encode(transaction)), raised_ceiling(transaction, max_fee)]);
+        self.call("sendrawtransaction", params).await.map(drop)
     }
 
     /// Submits a transaction, and awaits its finality for at most `wait`, if that is given. Sets `was_accepted` as soon
@@ -93,22 +81,10 @@ impl Client {
             *was_accepted = true;
             return Ok(Sent::Accepted);
         };
-        let method = "sendandwait";
         let hex = hex::encode(encode(transaction));
         let ceiling = raised_ceiling(transaction, max_fee);
-        let is_refused = |answer: &Result<_, RpcFailure>, refusal| answer.as_ref().is_err_and(|why| why.is(refusal));
-        let mut answer = self.call(method, json!([hex, wait.as_millis(), ceiling, null, true])).await;
-        // Nodes up to 0.4.0 have no short receipts.
-        if super::SERVES_OLD_NODES && is_refused(&answer, Refusal::BadParameter) {
-            answer = self.call(method, json!([hex, wait.as_millis(), ceiling])).await;
-        }
-        // Nodes up to 0.2.0 need two calls.
-        if super::SERVES_OLD_NODES && is_refused(&answer, Refusal::UnknownMethod) {
-            self.submit(transaction, max_fee).await?;
-            *was_accepted = true;
-            answer = self.call(AWAITED_FINALITY, json!([transaction.txid(), wait.as_millis(), true])).await;
-        }
-        *was_accepted |= answer.is_ok() || is_refused(&answer, Refusal::Timeout { is_admitted: true });
+        let answer = self.call("sendandwait", json!([hex, wait.as_millis(), ceiling, null, true])).await;
+        *was_accepted |= answer.as_ref().err().is_none_or(|why| why.is(Refusal::Timeout { is_admitted: true }));
         let status = answer?;
         let text = |name| status.get(name).and_then(Value::as_str);
         if let Some(reason) = text("reason_text") {

@@ -1,7 +1,7 @@
 //! Calls about transactions: their contents, status and receipts.
 
 use super::client::Answer;
-use super::{Client, Each, Refusal, RpcFailure, decoded};
+use super::{Client, Each, RpcFailure, decoded};
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_api as api;
@@ -11,7 +11,7 @@ use timecoin_protocol::transaction::Transaction;
 const TRANSACTION: &str = "getrawtransaction";
 const RECEIPT: &str = "getreceipt";
 const FINALITY: &str = "gettransactionfinality";
-pub(super) const AWAITED_FINALITY: &str = "waittransactionfinality";
+const AWAITED_FINALITY: &str = "waittransactionfinality";
 
 /// The caller's reason to think that nodes have a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,14 +33,6 @@ fn transaction(answer: Answer) -> Result<Transaction, RpcFailure> {
 
 fn receipt(answer: Answer) -> Result<String, RpcFailure> {
     answer.into_field("receipt")
-}
-
-/// Corrects nodes up to 0.4.0, which let a payment conflict with itself if it is sent again after its block was pruned.
-fn corrected(mut finality: api::Finality) -> api::Finality {
-    if finality.status.conflict == Some(Some(finality.txid)) {
-        finality.status = api::Status::new(api::StatusName::Committed);
-    }
-    finality
 }
 
 impl Client {
@@ -89,12 +81,9 @@ impl Client {
         Ok(answers.into_iter().map(receipt).collect())
     }
 
-    /// Returns receipts that lead to one header only, or whole ones from a node up to 0.4.0.
+    /// Returns receipts that lead to one header only.
     pub(crate) async fn short_receipts(&self, txids: &[Txid], presence: Presence) -> Result<Each<String>, RpcFailure> {
-        let mut answers = self.ask_about(RECEIPT, txids, presence, &|txid| json!([txid, false, null, true])).await?;
-        if answers.iter().any(|answer| answer.refusal() == Some(Refusal::BadParameter)) {
-            answers = self.ask_about(RECEIPT, txids, presence, &|txid| json!([txid, false])).await?;
-        }
+        let answers = self.ask_about(RECEIPT, txids, presence, &|txid| json!([txid, false, null, true])).await?;
         Ok(answers.into_iter().map(receipt).collect())
     }
 
@@ -105,24 +94,12 @@ impl Client {
     }
 
     pub(crate) async fn finality(&self, txid: &Txid) -> Result<api::Finality, RpcFailure> {
-        self.ask(FINALITY, json!([txid])).await.map(corrected)
+        self.ask(FINALITY, json!([txid])).await
     }
 
     /// Returns the status of a transaction once it is final or rejected.
     pub(crate) async fn awaited_finality(&self, txid: &Txid, wait: Duration) -> Result<api::Finality, RpcFailure> {
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        self.ask(AWAITED_FINALITY, json!([txid, wait_ms])).await.map(corrected)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_payment_whose_money_it_has_spent_itself_is_committed() {
-        let txid = Txid([1; 32]);
-        let answer = json!({"txid": txid, "status": "rejected", "final": false, "never_final": true, "conflict": txid});
-        assert_eq!(corrected(serde_json::from_value(answer).unwrap()).status.status.as_str(), "committed");
+        self.ask(AWAITED_FINALITY, json!([txid, wait_ms])).await
     }
 }

@@ -16,7 +16,8 @@ pub(crate) struct Offender {
 }
 
 impl Client {
-    /// Returns the slashed and the accused keys. Nodes up to 0.5.0 name only those that they still list as validators.
+    /// Returns the slashed and the accused keys. Behind a gateway that hides slashings, only those count that the
+    /// node still lists as validators.
     pub(crate) async fn offenders(&self) -> Result<Vec<Offender>, RpcFailure> {
         if let Some(SlashedStake { slashings, accused, .. }) = self.slashed_stake().await? {
             let slashed =

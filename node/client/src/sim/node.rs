@@ -33,8 +33,8 @@ pub struct Node {
     pub mode: Mode,
     /// The height from which it has all blocks.
     pub first_block: u64,
-    /// Whether it has only the methods of version 0.2.0.
-    pub is_old: bool,
+    /// Whether a proxy in front of it refuses the methods that a wallet can do without.
+    pub is_filtered: bool,
     /// Whether it always names a tip that it has not reached.
     pub overstates_tip: bool,
     /// The number of inputs that its rules allow.
@@ -58,8 +58,8 @@ impl Route {
             return Self { at, lag_ms: 0 };
         }
         let other = state.below(state.nodes.len() as u64) as usize;
-        // Old nodes name no tip, so the manual allows them behind a gateway only while they lag by seconds.
-        let is_eligible = |node: &Node| !node.is_old && !matches!(node.mode, Mode::Down | Mode::Hanging);
+        // The nodes behind one gateway offer the same methods.
+        let is_eligible = |node: &Node| !node.is_filtered && !matches!(node.mode, Mode::Down | Mode::Hanging);
         let at = if is_eligible(&state.nodes[at]) && is_eligible(&state.nodes[other]) { other } else { at };
         Self { at, lag_ms: if state.one_in(3) { 0 } else { state.below(LAG_MS_MAX + 1) } }
     }
@@ -104,13 +104,11 @@ pub async fn serve(world: &World, at: usize, request: &str) -> Reply {
 }
 
 async fn answer(world: &World, route: Route, method: &str, params: &Value) -> Outcome {
-    let is_old = world.state().nodes[route.at].is_old;
     let txid = match method {
-        "sendandwait" if !is_old => match Server::of(&mut world.state(), route).call("sendrawtransaction", params) {
+        "sendandwait" => match Server::of(&mut world.state(), route).call("sendrawtransaction", params) {
             Err(error) if error["message"] == "committed" => error["data"]["txid"].clone(),
             sent => sent?,
         },
-        "waittransactionfinality" => params[0].clone(),
         _ => return Server::of(&mut world.state(), route).call(method, params),
     };
     for _ in 0..=params[1].as_u64().unwrap() / 250 {
@@ -183,11 +181,10 @@ impl<'a> Server<'a> {
                 let rate = if self.lies("fee raised", 4) { 1 + self.state.below(3) * 500 } else { 1 };
                 json!({"size": 0, "bytes": 0, "final": 0, "contested": 0, "orphans": 0, "minfee": 0, "minfee_per_byte": rate, "minfee_per_new_output": 0})
             }
-            "getbalance" => self.balance(&owners(&params[0])),
-            "sumbalances" if !self.node.is_old => self.sum(&owners(&params[0])),
-            "getslashedstake" if !self.node.is_old => self.slashed_stake(),
+            "sumbalances" => self.sum(&owners(&params[0])),
+            "getslashedstake" if !self.node.is_filtered => self.slashed_stake(),
             "listunspent" => self.unspent(&params[0]),
-            "getactivity" if !self.node.is_old => self.activity(params[0].as_u64().unwrap()),
+            "getactivity" if !self.node.is_filtered => self.activity(params[0].as_u64().unwrap()),
             "getaddresshistory" => {
                 if let Some(next) = self.state.successors.pop_front() {
                     self.state.nodes[self.at] = next;
@@ -195,7 +192,6 @@ impl<'a> Server<'a> {
                 self.history(params)?
             }
             "sendrawtransaction" => self.send(from_hex(params[0].as_str().unwrap()).unwrap())?,
-            "getreceipt" if self.node.is_old && !params[3].is_null() => return Err(refusal("bad-parameter")),
             "getreceipt" => json!({"txid": params[0], "receipt": self.receipt(txid())?}),
             "getrawtransaction" => {
                 let mut known = self.finals().map(|done| &done.transaction).chain(self.pending());
@@ -224,6 +220,7 @@ impl<'a> Server<'a> {
             "initialblockdownload": matches!(self.node.mode, Mode::Lagging(_, true)), "now_ms": self.state.now_ms(),
         });
         info["rules"] = rules;
+        info["current"] = json!(info["initialblockdownload"] == false);
         info
     }
 
@@ -345,9 +342,6 @@ impl<'a> Server<'a> {
     }
 
     fn history(&mut self, params: &Value) -> Outcome {
-        if self.node.is_old && (params[0].is_array() || params.get(3).is_some()) {
-            return Err(refusal("bad-parameter"));
-        }
         let (owners, memo) = (owners(&params[0]), params[3].as_str().map(|memo| hex::decode(memo).unwrap()));
         let entry = |transaction: &Transaction, status: &str| {
             let body = &transaction.body;
@@ -356,7 +350,7 @@ impl<'a> Server<'a> {
             let spent = self.spent(body, &owners);
             let is_listed = (spent != Some(0) || received > 0) && memo.as_ref().is_none_or(|memo| *memo == body.memo);
             is_listed.then(|| {
-                let memo = (!self.node.is_old).then(|| hex::encode(&body.memo));
+                let memo = hex::encode(&body.memo);
                 json!({"txid": transaction.txid(), "status": status, "final": status != "pending", "received": received, "spent": spent, "memo": memo})
             })
         };
@@ -386,18 +380,16 @@ impl<'a> Server<'a> {
         let mut history =
             json!({"next": last.map(|last| json!({"height": last["height"], "position": last["position"]}))});
         (history["pool"], history["transactions"]) = (pool.into(), page.into());
-        if !self.node.is_old {
-            let before = self.node.first_block - 1;
-            history["known_from"] = json!(self.node.first_block);
-            history["known_from_ms"] =
-                json!(if before == 0 { 0 } else { self.state.ledger.blocks[before as usize].time_ms });
-            let info = self.info();
-            let height = self.height.min(self.state.ledger.tip());
-            let coins = owners.iter().flat_map(|owner| self.state.ledger.coins_of(*owner, height));
-            let total = (params[5] == true).then(|| coins.map(|coin| coin.amount.units()).sum::<u64>());
-            history["current"] = json!(info["initialblockdownload"] == false);
-            history["tip"] = json!({"genesis_hash": info["genesis_hash"], "height": info["blocks"], "time_ms": info["time_ms"], "total": total});
-        }
+        let before = self.node.first_block - 1;
+        history["known_from"] = json!(self.node.first_block);
+        history["known_from_ms"] =
+            json!(if before == 0 { 0 } else { self.state.ledger.blocks[before as usize].time_ms });
+        let info = self.info();
+        let height = self.height.min(self.state.ledger.tip());
+        let coins = owners.iter().flat_map(|owner| self.state.ledger.coins_of(*owner, height));
+        let total = (params[5] == true).then(|| coins.map(|coin| coin.amount.units()).sum::<u64>());
+        history["current"] = json!(info["initialblockdownload"] == false);
+        history["tip"] = json!({"genesis_hash": info["genesis_hash"], "height": info["blocks"], "time_ms": info["time_ms"], "total": total});
         Ok(history)
     }
 

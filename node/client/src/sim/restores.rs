@@ -163,8 +163,8 @@ async fn count_searches(world: &World) {
         let mut state = world.state();
         prune(&mut state);
         state.is_calm = true;
-        // Old nodes name no active addresses, and a gateway may answer the two parts of a search from different nodes.
-        state.nodes.iter_mut().for_each(|node| node.is_old = false);
+        // Filtered nodes name no active addresses, and a gateway may answer the two parts of a search from different nodes.
+        state.nodes.iter_mut().for_each(|node| node.is_filtered = false);
         state.has_gateway = false;
     }
     let last = address_text(&own(KEYS.len() - 1), Devnet);

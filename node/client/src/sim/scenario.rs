@@ -61,7 +61,7 @@ impl Scenario {
         // With small coins and few inputs per transaction, payments need merges.
         let (coins, units, inputs_max) =
             [(1, 400, 256), (3, 100, 256), (3, 100, 256), (24, 8, 4)][world.below(4) as usize];
-        let node = |_| Node { first_block: 1, is_old: world.one_in(5), inputs_max, ..Node::default() };
+        let node = |_| Node { first_block: 1, is_filtered: world.one_in(5), inputs_max, ..Node::default() };
         let nodes = (0..=world.below(3)).map(node).collect();
         world.state().nodes = nodes;
         let has_gateway = world.one_in(2);

@@ -137,8 +137,7 @@ fn a_later_page_from_a_node_that_lags_and_overstates_its_tip_is_asked_for_again(
 }
 
 #[test]
-fn a_later_page_from_an_old_node_that_has_pruned_makes_the_list_incomplete() {
-    let old = |first_block| Node { is_old: true, first_block, ..honest() };
-    assert_eq!(list_at(vec![old(1), honest(), old(1)]).unwrap(), 15);
-    assert!(matches!(list_at(vec![old(1), honest(), old(4)]), Err(Error::MissingBlocks { .. })));
+fn a_later_page_from_a_node_that_has_pruned_makes_the_list_incomplete() {
+    assert_eq!(list_at(vec![honest(), honest()]).unwrap(), 15);
+    assert!(matches!(list_at(vec![honest(), Node { first_block: 4, ..honest() }]), Err(Error::MissingBlocks { .. })));
 }

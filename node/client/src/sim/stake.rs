@@ -134,16 +134,14 @@ async fn export(world: &World, period: Option<[u64; 2]>) {
     };
     let result = process.run(600_000, work).await.unwrap();
     let mut state = world.state();
-    let has_archive = state.nodes.iter().any(|node| node.first_block == 1 && !node.is_old);
+    let has_archive = state.nodes.iter().any(|node| node.first_block == 1 && !node.is_filtered);
     match result {
         Ok(statement) => {
             let whole = statement.ensure_whole(None);
             state.check(whole.is_ok() || !has_archive, || format!("an archive was there, but {whole:?}"));
-            // An old node lists no slashings. The export then fails, since its balances may be wrong.
-            if !statement.lacks_slashings
-                && let Some(tip) = statement.listing.tip
-            {
-                let [first, end] = period.unwrap_or([1, tip.height + 1]);
+            // A filtered node lists no slashings. The export then fails, since its balances may be wrong.
+            if !statement.lacks_slashings {
+                let [first, end] = period.unwrap_or([1, statement.listing.tip.height + 1]);
                 check_rows(&mut state, &statement, first.max(statement.missing_below.unwrap_or_default())..end);
             }
         }

@@ -46,9 +46,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const QUIET_INTERVAL: Duration = Duration::from_secs(5);
 /// Ratio of the least pause between passes without a subscription to the time of a pass.
 const POLL_PAUSE_FACTOR: u32 = 4;
-/// The warning about a node that names no tip.
-const NO_TIP: &str = "the node is of version 0.4.0 or older, and names no height with its lists. Behind a gateway, such a \
-    node can hide payments for good if it lags by minutes without noticing; upgrade it, or ask one node directly";
 
 /// A final payment to a watched address. Every field comes from the checked receipt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -385,22 +382,18 @@ impl Watcher {
         let mut news = if self.is_wallet { None } else { host.subscribe(self.client.node(), address.to_owned()).await };
         let subscribed_at = self.client.node();
         let mut next_thorough = Duration::ZERO;
-        let mut is_warned = false;
         loop {
             let watch = Stopwatch::start(host);
             let owners = self.addresses.owners().await?;
             // A quick pass misses a payment that became final long after its arrival, until that is in a block.
             let is_thorough = host.uptime() >= next_thorough;
-            let pass =
+            let has_news =
                 Box::pin(Scan { watcher: self, chain: &chain, progress, delivery }.run(&owners, is_thorough)).await?;
             if is_thorough {
                 next_thorough = host.uptime() + QUIET_INTERVAL;
             }
-            if !pass.has_tip && !std::mem::replace(&mut is_warned, true) {
-                (delivery.note)(NO_TIP);
-            }
             // Only a pass without payments shows what listing costs.
-            let cost = if pass.has_news { Duration::ZERO } else { watch.elapsed() };
+            let cost = if has_news { Duration::ZERO } else { watch.elapsed() };
             let events = if self.client.node() == subscribed_at { news.as_mut() } else { None };
             let Some(events) = events else {
                 delivery.retry_until(host.sleep(POLL_INTERVAL.max(cost * POLL_PAUSE_FACTOR))).await?;

@@ -55,14 +55,6 @@ impl Arrivals {
     }
 }
 
-/// The outcome of a pass.
-pub(super) struct Pass {
-    /// Whether it has handled a new transaction.
-    pub(super) has_news: bool,
-    /// Whether the node has named the tip of its list.
-    pub(super) has_tip: bool,
-}
-
 /// A pass with its network, addresses and receiver.
 pub(super) struct Scan<'a, 'b, R, N> {
     pub(super) watcher: &'a Watcher,
@@ -94,37 +86,37 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             let last_asked = pool_limit.and_then(|limit| listing.entries.get(limit - 1));
             let may_hide_news =
                 last_asked.is_some_and(|last| last.height.is_none() && !self.progress.is_reported(&last.txid));
-            if !may_hide_news || listing.tip.is_none() {
+            if !may_hide_news {
                 return Ok(listing);
             }
             pool_limit = pool_limit.and_then(|limit| limit.checked_mul(4));
         }
     }
 
-    /// Reports all payments that a node lists.
+    /// Reports all payments that a node lists. Returns whether one of them was new.
     ///
     /// # Errors
     /// [`Error::Behind`] after the pass, if the node may not know the latest payments.
-    pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<Pass, Error> {
+    pub(super) async fn run(&mut self, owners: &[Owner], is_thorough: bool) -> Result<bool, Error> {
         let chain = self.chain;
         let host = chain.host();
         let own = OwnerSet::of(owners);
         self.cover(owners, &own).await?;
         let mut listing = self.list_new(owners, is_thorough).await?;
         let saved_from = self.progress.from;
-        if listing.tip.is_some_and(|tip| tip.height.saturating_add(1) < saved_from) {
+        if listing.tip.height.saturating_add(1) < saved_from {
             // This node's pool has payments of blocks that were passed, and the progress has forgotten them.
             listing.entries.clear();
         }
-        let complete = chain.complete_up_to(&listing);
-        let mut pass = Pass { has_news: false, has_tip: listing.tip.is_some() };
+        let complete = listing.complete_up_to();
+        let mut has_news = false;
         let mut backlog = self.backlog(&listing, |entry| !self.progress.is_reported(&entry.txid));
         for entry in listing.entries.iter().rev().filter(|entry| entry.is_final()) {
             if self.progress.is_reported(&entry.txid) {
                 self.progress.mark(entry.txid, entry.height);
                 continue;
             }
-            pass.has_news = true;
+            has_news = true;
             let (is_delivered, height) = self.report(&mut backlog, entry, &own, &own, self.progress.from).await?;
             self.progress.mark(entry.txid, height.or(entry.height));
             if entry.height == height {
@@ -144,7 +136,7 @@ impl<F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: FnMut
             self.progress.reach(complete.saturating_add(is_busy.into()));
             self.progress.save(host).await?;
         }
-        chain.ensure_recent(&listing.view).map(|()| pass)
+        chain.ensure_recent(&listing.view).map(|()| has_news)
     }
 
     /// Reports the payments to addresses that have joined the wallet, in blocks that have been passed.

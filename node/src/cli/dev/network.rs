@@ -123,7 +123,12 @@ impl RunningNetwork {
     }
 }
 
-async fn start_node(mut builder: NodeBuilder, servers: &Servers, index: usize, preferred: Ports) -> Result<Node, NodeError> {
+async fn start_node(
+    mut builder: NodeBuilder,
+    servers: &Servers,
+    index: usize,
+    preferred: Ports,
+) -> Result<Node, NodeError> {
     let mut start = async |ports, is_preferred| {
         servers.apply(&mut builder.config, ports);
         builder.config.public_rpc = (index == 0).then(|| servers.public(is_preferred));
@@ -136,7 +141,12 @@ async fn start_node(mut builder: NodeBuilder, servers: &Servers, index: usize, p
     }
 }
 
-fn builder(directory: &Path, genesis: &Arc<Genesis>, keys: &NodeKeys, bootstrap: Vec<Multiaddr>) -> Result<NodeBuilder, Failure> {
+fn builder(
+    directory: &Path,
+    genesis: &Arc<Genesis>,
+    keys: &NodeKeys,
+    bootstrap: Vec<Multiaddr>,
+) -> Result<NodeBuilder, Failure> {
     let mut builder = NodeBuilder::local(genesis.clone(), directory.join("data"), keypair(&keys.node)?);
     builder.config.listen = LISTEN.iter().filter_map(|text| text.parse().ok()).collect();
     builder.config.bootstrap = bootstrap;

@@ -5,7 +5,7 @@ use super::role;
 use crate::cli::failure::Failure;
 use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
 use crate::config::{
-    ConfigError, DEFAULT_FILE, GenesisFile, Effective, NodeConfig, Origin, Sources, load, parse, read_genesis,
+    ConfigError, DEFAULT_FILE, Effective, GenesisFile, NodeConfig, Origin, Sources, load, parse, read_genesis,
 };
 use crate::exit::Exit;
 use crate::node::{StartError, check_files, credentials_warning, read_credentials};

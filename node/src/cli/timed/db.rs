@@ -333,11 +333,10 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
             arguments.keep_epochs.unwrap_or(EPOCHS_KEPT_MIN)
         )));
     }
-    let retention =
-        arguments.keep_epochs.map(Retention::Epochs).or(config.retention).ok_or(Misuse::Other(
-            "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
+    let retention = arguments.keep_epochs.map(Retention::Epochs).or(config.retention).ok_or(Misuse::Other(
+        "this node keeps all blocks, and nothing was changed. To remove old blocks for good, run `timed db prune \
          --keep-epochs 12`, or give a larger number; node.keep_epochs lets the running node do it",
-        ))?;
+    ))?;
     let genesis = read_genesis(&config.genesis)?;
     let kept = match retention {
         Retention::Epochs(epochs) => format!("the last {epochs} epochs"),

@@ -12,8 +12,7 @@ use crate::cli::installation::timed_for;
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
 use crate::config::{
-    GenesisFile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network,
-    size_bytes,
+    GenesisFile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network, size_bytes,
 };
 use crate::exit::Exit;
 use crate::node::StartError;

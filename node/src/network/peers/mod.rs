@@ -68,7 +68,7 @@ pub(crate) use slots::full_text;
 
 use super::Counters;
 use super::address_book::{AddressBook, LocalAddresses, Target};
-use super::config::{NetworkConfig};
+use super::config::NetworkConfig;
 use super::names::network_name;
 use crate::bounds::{CONNECTIONS_PER_PEER_MAX, IDENTIFY_TIMEOUT_MS, PEERS_WANTED, RELAY_SILENCE_MS};
 use arc_swap::ArcSwap;

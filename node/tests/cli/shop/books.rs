@@ -73,10 +73,9 @@ fn consecutive_periods_add_up_also_at_a_node_that_names_no_tip() {
         assert_eq!((&books["opening_balance"], books["transactions"].as_array().unwrap().len()), (&balance, count));
         balance = json!(added_up(&balance, &books["transactions"]));
         assert_eq!(books["closing_balance"], balance);
-        let at_old = net.cli(&format!("{} --json --rpc {old}", history(at))).ok();
-        assert!(at_old.json() == books && at_old.err.contains("names no height"), "{}{}", at_old.out, at_old.err);
     }
     assert_eq!(balance, net.money(&rich) + 1_000 * TIME);
+    net.cli(&format!("{} --rpc {old}", history(0))).fails_with("too old for this wallet; upgrade it");
 
     let csv = net.cli(&format!("{} --csv", history(0))).ok().out;
     let start = "balance,txid,timezone\r\n2020-01-01 00:00:00,0,0,,,opening balance,1000000000,,UTC\r\n20";

@@ -2,7 +2,7 @@
 
 use crate::shop::books::{added_up, next_second};
 use crate::shop::net::{ANN, BOB, Net, SHOP, TIME, by};
-use crate::shop::proxy::{asks_for_tip, forward, liar, refusal, respond, serve};
+use crate::shop::proxy::{forward, liar, respond, serve};
 use crate::shop::traffic::{Customers, PRICE, Till};
 use serde_json::{Value, json};
 use std::io;
@@ -54,15 +54,14 @@ impl Cluster {
         Self { late, net, _ports: ports }
     }
 
-    /// Serves a gateway that splits batches. `route` returns the position of a call's node, or `None` to refuse it.
-    fn gateway(&self, route: impl Fn(&Value) -> Option<usize> + Send + Sync + 'static) -> String {
+    /// Serves a gateway that splits batches. `route` returns the position of a call's node.
+    fn gateway(&self, route: impl Fn(&Value) -> usize + Send + Sync + 'static) -> String {
         let [second, third] =
             self.late.each_ref().map(|node| node.rpc().trim_start_matches("http://").parse().unwrap());
         let nodes = [self.net.port.address(), second, third];
         serve(move |stream, head, request| {
             let answer = |call: &Value| {
-                let mut answer =
-                    route(call).map_or_else(|| Ok(refusal("bad-parameter")), |at| forward(nodes[at], head, call))?;
+                let mut answer = forward(nodes[route(call)], head, call)?;
                 answer["id"] = call["id"].clone();
                 io::Result::Ok(answer)
             };
@@ -82,21 +81,12 @@ fn no_payment_is_skipped_if_only_the_lists_come_from_a_node_that_lags() {
     let net = &cluster.net;
     let mut customers = Customers::new(net);
     until("an epoch, after which progress is due", || cluster.late[1].height() > 11);
-    for is_old in [false, true] {
-        let url = cluster.gateway(move |call| {
-            (!is_old || !asks_for_tip(call)).then_some(if call["method"] == "getaddresshistory" { 2 } else { 0 })
-        });
-        customers.buy(3);
-        net.await_blocks(2);
-        let till = Till::new();
-        let mut watcher = till.watch(net, &url);
-        till.expect(&customers.paid);
-        until("the note about old nodes", || {
-            std::fs::read_to_string(net.path("log")).unwrap().contains("names no height") == is_old
-        });
-        watcher.kill();
-        std::fs::remove_file(net.path("p")).unwrap();
-    }
+    let url = cluster.gateway(move |call| if call["method"] == "getaddresshistory" { 2 } else { 0 });
+    customers.buy(3);
+    net.await_blocks(2);
+    let till = Till::new();
+    let _watcher = till.watch(net, &url);
+    till.expect(&customers.paid);
 }
 
 #[test]
@@ -128,7 +118,7 @@ fn sell_behind_random_routes(payments: usize, exports: usize) {
     let cluster = Cluster::start();
     let (net, till) = (&cluster.net, Till::new());
     let calls = AtomicU64::new(0);
-    let url = cluster.gateway(move |_| Some((timecoin_testkit::mix(calls.fetch_add(1, SeqCst), 90) % 3) as usize));
+    let url = cluster.gateway(move |_| (timecoin_testkit::mix(calls.fetch_add(1, SeqCst), 90) % 3) as usize);
     let cli = |line: &str| net.cli(&format!("--json --rpc {url} {line}")).ok().json();
     let history = format!("history {}", net.address(SHOP));
     let mut customers = Customers::new(net);

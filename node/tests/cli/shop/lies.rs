@@ -175,15 +175,11 @@ fn a_dropped_payment_is_not_called_failed_and_its_retry_spends_the_same_coin() {
     let sent = Arc::new(Mutex::new(Vec::<Transaction>::new()));
     let seen = Arc::clone(&sent);
     let url = liar(&net, move |request, honest| match request["method"].as_str() {
-        Some("sendandwait") => unknown_method(),
-        Some("sendrawtransaction") => {
+        Some("sendandwait") => {
             let payment: Transaction =
                 decode(&hex::decode(request["params"][0].as_str().unwrap()).unwrap(), 16_384).unwrap();
             seen.lock().unwrap().push(payment.clone());
-            json!({"result": payment.txid()})
-        }
-        Some("waittransactionfinality") => {
-            json!({"result": {"txid": request["params"][0], "status": "rejected", "final": false, "reason": "evicted", "reason_text": "pushed out"}})
+            json!({"result": {"txid": payment.txid(), "status": "rejected", "final": false, "reason": "evicted", "reason_text": "pushed out"}})
         }
         _ => honest(),
     });

@@ -5,8 +5,8 @@ use crate::web::site::check;
 use std::sync::Arc;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{exchange, request};
-use timecoin_node::node::NodeBuilder;
 use timecoin_node::config::WebConfig;
+use timecoin_node::node::NodeBuilder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

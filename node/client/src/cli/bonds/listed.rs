@@ -19,7 +19,7 @@ const LISTED_MAX: usize = 4;
 pub(super) async fn holders(wallet: &Wallet) -> Result<Vec<Owner>, Error> {
     let chain = wallet.chain();
     let (owners, survey) = wallet.search().await?;
-    let may_be_funded = |(_, units): &(Owner, Option<u64>)| units.is_some() || survey.height.is_none();
+    let may_be_funded = |(_, units): &(Owner, Option<u64>)| units.is_some();
     let others: Vec<Owner> =
         owners.into_iter().zip(survey.spendable).skip(1).filter(may_be_funded).map(|(owner, _)| owner).collect();
     let mut holders = vec![wallet.home()];

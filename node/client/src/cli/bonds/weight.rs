@@ -26,7 +26,7 @@ impl Terms {
         let ConsensusInfo { epoch, block_interval_ms, unbonding_blocks, epoch_blocks, .. } =
             chain.client().consensus_info().await?;
         let params = Params { block_interval_ms, block_reward_units: 0, unbonding_blocks, epoch_blocks };
-        let steps = rule_set(rules.map(|rules| rules.set)).with(&params).weight_steps();
+        let steps = rule_set(rules.set).with(&params).weight_steps();
         Ok(Self { epoch: epoch.0, epoch_ms: epoch_blocks.saturating_mul(block_interval_ms), steps })
     }
 

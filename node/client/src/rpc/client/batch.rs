@@ -32,6 +32,14 @@ impl Answer {
         self.result.as_ref().err().map(Rejection::refusal)
     }
 
+    /// Fails if the node lacks the method or a parameter. The caller must have checked the parameters' values.
+    pub(crate) fn of_present_node(self) -> Result<Self, RpcFailure> {
+        match self.refusal() {
+            Some(Refusal::UnknownMethod | Refusal::BadParameter) => Err(RpcFailure::Outdated),
+            _ => Ok(self),
+        }
+    }
+
     /// Returns one field of the result, if it is there and well-formed.
     pub(crate) fn field<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         crate::json::read(self.result.as_ref().ok()?.get(name)?)
@@ -60,11 +68,10 @@ pub(crate) struct View {
 impl View {
     /// Parses the answer to `getblockchaininfo`. A node that is not current counts as catching up.
     fn of(url: &str, answer: Value) -> Result<Self, RpcFailure> {
-        let is_current = answer.get("current").and_then(Value::as_bool);
-        let mut info: ChainInfo = Answer { method: INFO, result: Ok(answer) }.parse()?;
-        // Earlier releases say it only in their warnings.
-        let hears_quorum = !info.warnings.iter().any(|warning| warning.starts_with("quorum:"));
-        info.initialblockdownload |= !is_current.unwrap_or(hears_quorum);
+        let answer = Answer { method: INFO, result: Ok(answer) };
+        let is_current: bool = answer.field("current").ok_or(RpcFailure::Outdated)?;
+        let mut info: ChainInfo = answer.parse()?;
+        info.initialblockdownload |= !is_current;
         Ok(Self { url: url.to_owned(), info })
     }
 

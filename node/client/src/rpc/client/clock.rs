@@ -20,8 +20,7 @@ impl Client {
         self.clock_correction_ms.store(correction_ms(sent_ms, node_ms, self.host.now_ms()), Ordering::Relaxed);
     }
 
-    /// Returns the present by the clock of the node that answered last, in milliseconds since 1970 UTC. Nodes up to
-    /// 0.3.0 do not state it, so this machine's clock stands in.
+    /// Returns the present by the clock of the node that answered last, in milliseconds since 1970 UTC.
     pub(crate) fn network_time_ms(&self) -> u64 {
         self.host.now_ms().saturating_add_signed(self.clock_correction_ms.load(Ordering::Relaxed))
     }

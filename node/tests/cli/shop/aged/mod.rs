@@ -69,13 +69,9 @@ fn advice<'a>(text: &'a str, start: &str) -> &'a str {
     text[text.find(start).unwrap_or_else(|| panic!("no {start} in {text}"))..].split('`').next().unwrap()
 }
 
-/// Returns a node that lacks short receipts and paths, as releases up to 0.4.0 do.
-fn as_released(net: &Net) -> String {
-    liar(net, |request, honest| match (request["method"].as_str(), request["params"].as_array().map(Vec::len)) {
-        (Some("getheaderpath"), _) => unknown_method(),
-        (Some("getreceipt"), Some(4)) | (Some("sendandwait"), Some(5)) => refusal("bad-parameter"),
-        _ => honest(),
-    })
+/// Returns a node that suggests no path of headers, so that the wallet must bisect.
+fn without_paths(net: &Net) -> String {
+    liar(net, |request, honest| if request["method"] == "getheaderpath" { unknown_method() } else { honest() })
 }
 
 /// Regression test: `send` paid and then failed, `history` failed, and `watch` did not start.
@@ -123,7 +119,7 @@ fn wallets_work_although_the_shortest_path_exceeds_a_receipt() {
     let receipt = format!("timereceipt1{}", after(">timereceipt1"));
     verify(net, &json!({"txid": txid, "receipt": receipt, "checkpoint": after(r#"id="checkpoint" value=""#)}));
 
-    let wallet = format!("{} --rpc {}", aged.wallet_of_yesterday(BOB, "bob"), as_released(net));
+    let wallet = format!("{} --rpc {}", aged.wallet_of_yesterday(BOB, "bob"), without_paths(net));
     net.cli(&format!("{wallet} send {shop} 4")).ok();
     net.cli(&format!("{wallet} history")).ok();
     assert_eq!(net.money(&shop), (INCOMES as u64 + 9) * TIME);
@@ -179,7 +175,7 @@ fn a_node_that_has_pruned_the_trusted_block_still_proves_payments_d_24() {
     let net = &aged.net;
     until("pruning", || net.call("getblockchaininfo", json!([]))["first_block"].as_u64() > Some(100));
     net.cli(&format!("{} send {} 1", wallets[0], net.address(RICH))).ok();
-    net.cli(&format!("{} --rpc {} send {} 2", wallets[1], as_released(net), net.address(RICH))).ok();
+    net.cli(&format!("{} --rpc {} send {} 2", wallets[1], without_paths(net), net.address(RICH))).ok();
     let txid = net.send(BOB, &net.address(RICH), "3");
     verify(net, &net.cli(&format!("--json {} receipt {txid}", aged.net.by(SHOP))).ok().json());
 }
