@@ -1,11 +1,6 @@
-//! The limits that a release has made public, or that several modules share. Each other one stands beside the code
+//! The limits that several modules share, or that depend on each other. Each other one stands beside the code
 //! that it bounds, and the protocol's are in `timecoin_protocol::bounds`.
 
-#[doc(no_inline)]
-pub use EVENTS_MAX as NEWS_MAX;
-
-/// Capacity of the swarm's command queue. If it is full, gossip is dropped and requests fail.
-pub const NETWORK_COMMANDS_MAX: usize = 8_192;
 /// Capacity of the driver's input queue. If it is full, verifiers block and their own queue fills.
 pub const DRIVER_INPUTS_MAX: usize = 4_096;
 /// Maximum number of inputs per turn, and so per group commit.
@@ -26,11 +21,9 @@ pub(crate) const LATENCY_BUCKETS_US: [u32; 44] = [
 /// Maximum number of inbound peers, excluding validators. Beyond this, one is disconnected (N-19).
 pub const PEERS_MAX: usize = 256;
 /// Additional peer slots for the validators of this epoch and the next.
-pub const VALIDATOR_PEERS_MAX: usize = 2 * timecoin_protocol::bounds::VALIDATORS_MAX;
+pub(crate) const VALIDATOR_PEERS_MAX: usize = 2 * timecoin_protocol::bounds::VALIDATORS_MAX;
 /// Maximum number of connections per peer. Further ones are refused.
-pub const CONNECTIONS_PER_PEER_MAX: usize = 4;
-/// Maximum number of gossip messages awaiting a verdict. Beyond this, the oldest is ignored.
-pub const VERDICTS_PENDING_MAX: usize = 8_192;
+pub(crate) const CONNECTIONS_PER_PEER_MAX: usize = 4;
 /// Maximum number of requests in flight per peer. Further ones fail at once.
 pub const REQUESTS_PER_PEER_MAX: usize = 64;
 
@@ -44,110 +37,71 @@ pub const CHECKPOINT_ROWS: usize = 125_000;
 /// of UTXO set sums (H-4) besides its rows.
 pub const LAYERS_MAX: usize = 256;
 /// Number of rows in the layers at which the driver waits for the running checkpoint.
-pub const ROWS_MAX: usize = 500_000;
+pub(crate) const ROWS_MAX: usize = 500_000;
 
 const _: () = assert!(CHECKPOINT_LAYERS < LAYERS_MAX && CHECKPOINT_ROWS < ROWS_MAX);
 
 // ---- caches --------------------------------------------------------------------------------
 // The engine adds about 10 MB for `RECENT_SPENDS_MAX` and `RECENT_TRANSACTIONS_MAX`.
 
-/// Size of the ledger's page cache, in bytes. Misses are served by the system's file cache.
-pub const LEDGER_CACHE_BYTES: usize = 64 * 1024 * 1024;
 /// Size of the block database's page cache, in bytes.
-pub const BLOCKS_CACHE_BYTES: usize = 8 * 1024 * 1024;
-/// Maximum encoded size of the decoded blocks cached for readers, in bytes; they take about three
-/// times as much memory. The oldest is evicted first, and one always stays.
-pub const CACHED_BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
+pub(crate) const BLOCKS_CACHE_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum number of cached blocks.
 pub const BLOCKS_CACHED_MAX: usize = 128;
-/// Maximum number of transactions in cached blocks.
-pub const CACHED_TRANSACTIONS_MAX: usize = 40_000;
 /// Number of committed or rejected transactions whose outcome is cached for RPC, about 20 MB. The
 /// oldest is dropped first; committed ones stay in the database.
-pub const OUTCOMES_MAX: usize = 50_000;
-/// Number of valid signatures in each of two cache generations, about 8 MB in all.
-pub const SIGNATURES_CACHED_MAX: usize = 25_000;
-/// Number of votes and proposals in each of two generations, at 20 bytes each, 42 MB in all. A full
-/// generation ends early. A thousand validators at the maximum rate (F-6) send 600,000 in 30 s.
-pub const VOTES_SEEN_MAX: usize = 1_048_576;
-/// Number of outputs from which an owner's total is cached: under 0.1 MB per million outputs.
-pub const TOTAL_OUTPUTS_MIN: u64 = 1_000;
+pub(crate) const OUTCOMES_MAX: usize = 50_000;
 
 // ---- network -------------------------------------------------------------------------------
 
-/// Maximum number of commands or swarm events handled in a row before switching to the other kind.
-pub const NETWORK_BURST_MAX: usize = 64;
-/// Maximum number of concurrent dials. Bootstrap peers and validators are exempt.
-pub const DIALS_MAX: usize = 128;
 /// Maximum number of incoming handshakes per transport (TCP, QUIC). Further ones are refused.
-pub const HANDSHAKES_MAX: usize = 2_048;
-/// Maximum number of incoming handshakes per public subnet. Further ones are refused.
-pub const HANDSHAKES_PER_SUBNET_MAX: usize = 32;
-/// New connections allowed per second, public subnet and transport, with a burst of twice that.
-/// Others are refused before the handshake, which costs 0.5 ms of CPU time.
-pub const SUBNET_CONNECTIONS_PER_SECOND_MAX: u32 = 4;
+pub(crate) const HANDSHAKES_MAX: usize = 2_048;
 /// Maximum number of request streams per connection. Covers both directions, plus streams that only
 /// one side has closed. Further streams are dropped.
-pub const REQUEST_STREAMS_MAX: usize = 2 * REQUESTS_PER_PEER_MAX + 32;
-/// Maximum number of unanswered requests from validators. Further ones are refused.
-pub const INBOUND_REQUESTS_MAX: usize = 4_096;
+pub(crate) const REQUEST_STREAMS_MAX: usize = 2 * REQUESTS_PER_PEER_MAX + 32;
 /// Maximum number of unanswered requests from non-validators. A peer is refused once it holds as
 /// many slots as remain free, so it can take at most half.
-pub const STRANGERS_REQUESTS_MAX: usize = 2 * REQUESTS_PER_PEER_MAX;
-/// Maximum total size of unread responses, in bytes, half of it for non-validators. One response
-/// always fits. Beyond this, requests are refused.
-pub const ANSWERS_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub(crate) const STRANGERS_REQUESTS_MAX: usize = 2 * REQUESTS_PER_PEER_MAX;
 /// Maximum size of a validator's unread responses, excluding blocks, in bytes. One response always
 /// fits. Beyond this, its requests are refused.
-pub const VALIDATOR_ANSWERS_BYTES_MAX: usize = 32 * 1024 * 1024;
+pub(crate) const VALIDATOR_ANSWERS_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum size of a non-validator's unread responses, excluding blocks, in bytes. One response
 /// always fits. Beyond this, its requests are refused.
-pub const STRANGER_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const STRANGER_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Minimum interval between overlapping requests for pieces, in milliseconds. It keeps to the quota (N-16), and lets
 /// a peer that refuses overlapping requests write one answer before the next request arrives.
 pub(crate) const PIECE_INTERVAL_MS: u64 = 1_000 / BLOCK_REQUESTS_PER_SECOND_MAX as u64;
 /// Number of snapshots kept for joining nodes. Keeping two gives a download 6 more epochs to
 /// finish.
-pub const SNAPSHOTS_KEPT: usize = 2;
+pub(crate) const SNAPSHOTS_KEPT: usize = 2;
 /// Minimum number of epochs of blocks to keep. A node that joins from the older snapshot needs all
 /// blocks after it.
-pub const EPOCHS_KEPT_MIN: u64 = 12;
-/// Maximum number of blocks pruned in one batch. New blocks cannot be written meanwhile.
-pub const PRUNED_BLOCKS: usize = 256;
-/// Size of a batch in which pruning removes index rows, in transactions of eight rows. Checkpoints wait meanwhile.
-pub const PRUNED_TRANSACTIONS: usize = 4_096;
-/// Maximum number of peers that a snapshot is fetched from concurrently.
-pub const SNAPSHOT_PEERS_MAX: usize = 8;
+pub(crate) const EPOCHS_KEPT_MIN: u64 = 12;
 /// Number of unverified pieces of a snapshot from which a peer must finish one part before it begins another.
-pub const SNAPSHOT_PIECES_MAX: u32 = 16;
+pub(crate) const SNAPSHOT_PIECES_MAX: u32 = 16;
 /// Time without a new part after which a snapshot download is abandoned, in milliseconds. A newer
 /// snapshot may be available.
-pub const SNAPSHOT_SILENCE_MS_MAX: u64 = 60_000;
-/// Maximum number of peers asked at once for their latest snapshot. Each response contains a whole
-/// block.
-pub const SNAPSHOT_OFFERS_MAX: usize = 3;
-/// Number of failed snapshot attempts after which a new node fetches all blocks instead.
-pub const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
+pub(crate) const SNAPSHOT_SILENCE_MS_MAX: u64 = 60_000;
 /// Time within which a request must end or make progress, in milliseconds (N-14).
 pub const REQUEST_TIMEOUT_MS: u64 = 10_000;
 /// Addresses kept for one peer; further ones are ignored.
-pub const ADDRESSES_PER_PEER_MAX: usize = 8;
+pub(crate) const ADDRESSES_PER_PEER_MAX: usize = 8;
 /// Longest address taken from a peer, in bytes; longer ones are ignored.
-pub const ADDRESS_BYTES_MAX: usize = 128;
+pub(crate) const ADDRESS_BYTES_MAX: usize = 128;
 /// Maximum length of a peer's user agent, in characters. Longer ones are truncated.
-pub const AGENT_CHARS_MAX: usize = 64;
+pub(crate) const AGENT_CHARS_MAX: usize = 64;
 /// Maximum number of peers remembered for redialling, besides bootstrap peers. The one with the
 /// most failures is dropped first.
-pub const KNOWN_PEERS_MAX: usize = 4_096;
+pub(crate) const KNOWN_PEERS_MAX: usize = 4_096;
 /// Number of outbound peers with a path to the validators that a node seeks (N-18).
-pub const PEERS_WANTED: usize = 8;
+pub(crate) const PEERS_WANTED: usize = 8;
 /// Initial delay before redialling a lost or unreachable peer, in milliseconds. Doubles each time.
-pub const REDIAL_FIRST_MS: u64 = 100;
+pub(crate) const REDIAL_FIRST_MS: u64 = 100;
 /// Maximum delay between dials of a bootstrap peer, in milliseconds.
-pub const REDIAL_MAX_MS: u64 = 5_000;
+pub(crate) const REDIAL_MAX_MS: u64 = 5_000;
 /// Connection timeout, in milliseconds. The OS retransmits a TCP SYN after 1, 3 and 7 s, so a new
 /// attempt reaches a restarted peer sooner than the last retransmission.
-pub const CONNECT_TIMEOUT_MS: u64 = 5_000;
+pub(crate) const CONNECT_TIMEOUT_MS: u64 = 5_000;
 // A follower's dial can last until its timeout, as where UDP is dropped, and its pause has up to 25 % of jitter. Then a
 // handshake, a status and a block must fit.
 const _: () = assert!(
@@ -155,9 +109,9 @@ const _: () = assert!(
     "a validator listens until each follower has redialled (D-18)"
 );
 /// Interval between pings of each connection, in milliseconds.
-pub const PING_INTERVAL_MS: u64 = 2_000;
+pub(crate) const PING_INTERVAL_MS: u64 = 2_000;
 /// Ping timeout, in milliseconds. A shorter timeout would drop peers that receive blocks over a slow link.
-pub const PING_TIMEOUT_MS: u64 = 3_000;
+pub(crate) const PING_TIMEOUT_MS: u64 = 3_000;
 /// Number of relays with which a validator keeps a reservation (N-39).
 pub(crate) const RELAYS_WANTED: usize = 2;
 /// Duration of the visit of a peer above the limit, in milliseconds.
@@ -165,24 +119,16 @@ pub(crate) const VISIT_MS: u64 = 3_000;
 /// Highest value of `network.peers_max`.
 pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.
-pub const REDIALS_MAX: u32 = 10;
+pub(crate) const REDIALS_MAX: u32 = 10;
 /// Maximum size of a network's description, in bytes: about 140,000 genesis outputs (N-44).
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
 /// Time a peer has to identify itself before it is disconnected, in milliseconds.
-pub const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
+pub(crate) const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
 /// Time an identified peer has to subscribe to gossip, in milliseconds. After that it is used only
 /// for requests.
-pub const SUBSCRIBE_TIMEOUT_MS: u64 = 2_000;
-/// Penalty points at which a peer is disconnected and banned.
-pub const PENALTY_BAN: u32 = 100;
-/// Time in which one penalty point is forgiven, in milliseconds.
-pub const PENALTY_DECAY_MS: u64 = 10_000;
-/// Duration of an automatic ban, in milliseconds.
-pub const BAN_MS: u64 = 600_000;
-/// Maximum number of peers with remembered penalties. The lowest penalty is dropped first.
-pub const PENALIZED_PEERS_MAX: usize = 4_096;
+pub(crate) const SUBSCRIBE_TIMEOUT_MS: u64 = 2_000;
 /// Number of banned peers beyond which an automatic ban lifts the automatic ban that ends soonest.
-pub const BANNED_PEERS_MAX: usize = 4_096;
+pub(crate) const BANNED_PEERS_MAX: usize = 4_096;
 
 const _: () = assert!(
     BLOCKS_CACHED_MAX >= timecoin_protocol::bounds::REQUEST_BLOCKS_MAX,
@@ -191,114 +137,74 @@ const _: () = assert!(
 const _: () = assert!(KNOWN_PEERS_MAX > PEERS_SETTING_MAX + VALIDATOR_PEERS_MAX, "every connected peer is known");
 const _: () = assert!(PEER_TAGS_MAX > PEERS_SETTING_MAX + VALIDATOR_PEERS_MAX, "every connected peer has a tag");
 /// Sampling queries allowed per peer and second, with a burst of twice that.
-pub const QUERIES_PER_SECOND_MAX: u32 = 2_000;
+pub(crate) const QUERIES_PER_SECOND_MAX: u32 = 2_000;
 /// Transaction requests allowed per peer and second, with a burst of twice that. Certificate
 /// requests have an equal quota.
-pub const REPAIRS_PER_SECOND_MAX: u32 = 500;
+pub(crate) const REPAIRS_PER_SECOND_MAX: u32 = 500;
 /// Txids a non-validator may query or request per second, with a burst of twice that.
 pub const STRANGER_TXIDS_PER_SECOND_MAX: u32 = 4_096;
 /// Txids a validator may query or request per second, with a burst of twice that.
-pub const VALIDATOR_TXIDS_PER_SECOND_MAX: u32 = 10 * STRANGER_TXIDS_PER_SECOND_MAX;
+pub(crate) const VALIDATOR_TXIDS_PER_SECOND_MAX: u32 = 10 * STRANGER_TXIDS_PER_SECOND_MAX;
 /// Block requests allowed per peer and second, with a burst of twice that.
-pub const BLOCK_REQUESTS_PER_SECOND_MAX: u32 = 200;
+pub(crate) const BLOCK_REQUESTS_PER_SECOND_MAX: u32 = 200;
 /// Status requests allowed per peer and second, with a burst of twice that.
-pub const STATUS_REQUESTS_PER_SECOND_MAX: u32 = 100;
+pub(crate) const STATUS_REQUESTS_PER_SECOND_MAX: u32 = 100;
 /// Signature recovery requests allowed per peer and second, with a burst of twice that. A response
 /// may hold 4 MiB each of votes and seals. An honest node sends two per second for D-18, and two for P-10.
 pub const VOTER_REQUESTS_PER_SECOND_MAX: u32 = 4;
 
 // ---- verifiers and driver -----------------------------------------------------------------
 
-/// Maximum number of consensus messages (votes, proposals, responses) queued for verification.
-/// Beyond this, gossip is ignored and requests fail.
-pub const VERIFY_URGENT_MAX: usize = 4_096;
-/// Maximum size of the consensus messages queued for verification, in bytes. One message always
-/// fits.
-pub const VERIFY_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Maximum number of bulk messages (transactions, announcements) queued for verification. Beyond
 /// this, callers get "busy" and gossip is ignored. Dropped transactions are fetched once votes name
 /// them.
-pub const VERIFY_BULK_MAX: usize = 4_096;
+pub(crate) const VERIFY_BULK_MAX: usize = 4_096;
 /// Maximum size of the bulk messages queued for verification, in bytes. One message always fits.
-pub const VERIFY_BULK_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Maximum number of consensus messages verified in one batch.
-pub const VERIFY_TAKE_MAX: usize = 64;
-/// Maximum size of one verification batch, in bytes: about 2,600 vote signatures. One message
-/// always fits.
-pub const VERIFY_TAKE_BYTES_MAX: usize = 256 * 1024;
+pub(crate) const VERIFY_BULK_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum size of one peer's unverified votes, in bytes: six of the largest seals, or 64 bundles.
 /// One message always fits, and the excess is ignored. Bounds the work a peer can queue before its
 /// first bad signature is found.
-pub const VOTES_PEER_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const VOTES_PEER_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum size of one peer's gossiped transactions awaiting a verdict, in bytes. One message
 /// always fits, and the excess is ignored. Protects the shared queue, since transactions that
 /// cannot be validated cost their sender nothing.
-pub const TRANSACTIONS_PEER_BYTES_MAX: usize = VERIFY_BULK_BYTES_MAX / 32;
+pub(crate) const TRANSACTIONS_PEER_BYTES_MAX: usize = VERIFY_BULK_BYTES_MAX / 32;
 /// Minimum size charged for a transaction message, in bytes, so that small ones cannot fill the
 /// queue.
-pub const TRANSACTIONS_ROOM_BYTES_MIN: usize = 4 * TRANSACTIONS_PEER_BYTES_MAX / VERIFY_BULK_MAX;
+pub(crate) const TRANSACTIONS_ROOM_BYTES_MIN: usize = 4 * TRANSACTIONS_PEER_BYTES_MAX / VERIFY_BULK_MAX;
 /// Minimum size charged for a vote message, in bytes, so that small ones cannot fill the queue.
-pub const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
-/// Time after which a gossip message without a verdict is ignored, in milliseconds (N-13).
-pub const VERDICT_MS_MAX: u64 = 7_000;
-/// Maximum number of general verifier threads. One more thread handles only consensus messages.
-pub const VERIFY_THREADS_MAX: usize = 8;
-/// Minimum time a vote or proposal is remembered, in milliseconds. The maximum is twice that.
-pub const VOTES_SEEN_MS: u64 = 30_000;
+pub(crate) const VOTES_ROOM_BYTES_MIN: usize = 4 * 1024;
 /// Maximum size of a message that the driver verifies itself, in bytes: about five signatures.
 pub const LONE_BYTES_MAX: usize = 1_024;
-/// Maximum size of the consensus inputs queued for the driver, in bytes. One input always fits.
-pub const DRIVER_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// Maximum size of the transactions queued for the driver, in bytes. One input always fits.
-pub const DRIVER_BULK_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Maximum size of the new transactions in one turn, in bytes. One input always fits.
-pub const TURN_BULK_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const TURN_BULK_BYTES_MAX: usize = 128 * 1024;
 /// Number of outputs per database read when summing a balance.
 pub(crate) const BALANCE_PAGE_OUTPUTS: usize = 1_000;
 /// Maximum number of RPC calls queued for the driver. Further calls get "busy".
-pub const CALLS_MAX: usize = 1_024;
-/// Maximum number of local callers awaiting admission. Beyond this, the oldest gets "busy".
-pub const CALLS_WAITING_MAX: usize = 8_192;
+pub(crate) const CALLS_MAX: usize = 1_024;
 /// Maximum number of peer tags. The oldest is dropped first.
-pub const PEER_TAGS_MAX: usize = 2 * (PEERS_MAX + VALIDATOR_PEERS_MAX);
+pub(crate) const PEER_TAGS_MAX: usize = 2 * (PEERS_MAX + VALIDATOR_PEERS_MAX);
 /// Maximum number of announcements kept from unknown keys, which may turn out to be validators once
 /// this node catches up. Further ones are ignored.
 pub const ANNOUNCED_STRANGERS_MAX: usize = 256;
-/// Largest encoded announcement, in bytes.
-pub const ANNOUNCEMENT_BYTES_MAX: usize = 2 * 1024;
 /// Maximum number of verified announcements queued for the directory. Further ones are ignored.
-pub const ANNOUNCEMENTS_PENDING_MAX: usize = 1_024;
+pub(crate) const ANNOUNCEMENTS_PENDING_MAX: usize = 1_024;
 /// Maximum time an announcement may be dated in the future, in milliseconds.
 pub const ANNOUNCEMENT_AHEAD_MS_MAX: u64 = 60_000;
 /// Minimum interval between forwarded announcements of one validator, in milliseconds.
 pub const ANNOUNCEMENT_DISTANCE_MS_MIN: u64 = 200;
-/// Maximum number of block requests served concurrently. Further ones are refused.
-pub const BLOCK_READS_MAX: usize = 4;
-/// Maximum batching delay for gossiped transactions, in milliseconds. The first one after an idle
-/// interval is sent at once.
-pub const GOSSIP_INTERVAL_MS: u64 = 5;
-/// Maximum batching delay for relayed votes, in milliseconds. The first ones after an idle interval
-/// are sent at once.
-pub const RELAY_INTERVAL_MS: u64 = 10;
-/// Number of vote relays used by a node that is not connected to all validators.
-pub const RELAYS: usize = 2;
 /// Time for which a new source of votes must overlap with an old one to take over without a gap, in milliseconds (P-10).
 /// A dead connection is noticed only after up to 16 s.
 pub(crate) const SOURCE_OVERLAP_MS: u64 = 20_000;
-/// Time beyond two block intervals after which a silent relay is replaced, in milliseconds.
-pub const RELAY_SILENCE_MS: u64 = 10_000;
 /// Bytes of a validator's Prepare and Commit votes for one payment under load: two txids, and their share of the batches.
 const VOTE_BYTES_PER_PAYMENT: usize = 66;
 /// Bytes of votes relayed per validator and second: those for a full block of payments. The burst is twice that, enough
 /// for the largest seal.
-pub const RELAYED_BYTES_PER_SECOND_MAX: u32 =
+pub(crate) const RELAYED_BYTES_PER_SECOND_MAX: u32 =
     (VOTE_BYTES_PER_PAYMENT * timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX) as u32;
 /// Number of peers that this node relays votes to under any load, besides validators and bootstrap peers.
 /// Others are served while its bandwidth allows, and prefer another relay.
 pub const RELAY_TAKERS_MAX: usize = 32;
-/// Maximum number of vote messages queued for one peer. Beyond this, the peer loses votes and must
-/// request them.
-pub const VOTES_UNREAD_MAX: usize = 256;
 
 /// Number of blocks after which the journal is compacted.
 pub const COMPACT_BLOCKS: u64 = 64;
@@ -310,59 +216,30 @@ pub const DISK_FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;
 /// minimum is for the growth of its files between two checks.
 pub(crate) const DISK_FREE_BYTES_PRUNED: u64 = DISK_FREE_BYTES_MIN + 64 * 1024 * 1024;
 /// Free disk space below which the operator is warned, in bytes.
-pub const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
+pub(crate) const DISK_FREE_BYTES_WARNED: u64 = 2_000_000_000;
 /// Free space on the vote history's disk below which the node stops, in bytes.
 pub(crate) const HISTORY_FREE_BYTES_MIN: u64 = 32 * 1024 * 1024;
 /// Free space on the vote history's disk below which the operator is warned, in bytes.
 pub(crate) const HISTORY_FREE_BYTES_WARNED: u64 = 2 * HISTORY_FREE_BYTES_MIN;
 /// Interval between checks of each disk, in milliseconds. At 1,000 payments per second, a
 /// node writes 8 MB in this time.
-pub const DISK_CHECK_INTERVAL_MS: u64 = 5_000;
-/// Clock offset from the validators above which the operator is warned, in milliseconds.
-pub const CLOCK_OFFSET_MS_MAX: u64 = 10_000;
-/// Interval between gauge updates while nothing else changes, in milliseconds.
-pub const GAUGES_INTERVAL_MS: u64 = 100;
-/// Maximum number of entries in the known peers file.
-pub const KNOWN_NODES_MAX: usize = 512;
-/// Initial interval between this node's announcements, in milliseconds. Doubles each time, and
-/// resets as N-34 says.
-pub const ANNOUNCE_FIRST_MS: u64 = 250;
+pub(crate) const DISK_CHECK_INTERVAL_MS: u64 = 5_000;
 /// Maximum interval between this node's announcements, in milliseconds.
-pub const ANNOUNCE_MAX_MS: u64 = 30_000;
+pub(crate) const ANNOUNCE_MAX_MS: u64 = 30_000;
 /// Age up to which an announcement shows that its node runs, in milliseconds. One repetition may be lost.
 pub(crate) const ANNOUNCEMENT_FRESH_MS: u64 = 2 * ANNOUNCE_MAX_MS + 10_000;
 /// Initial delay between dials of a validator, in milliseconds. Doubles each time.
-pub const DIAL_FIRST_MS: u64 = 500;
+pub(crate) const DIAL_FIRST_MS: u64 = 500;
 /// Maximum delay between dials of a validator, in milliseconds.
-pub const DIAL_MAX_MS: u64 = 60_000;
-/// Maximum delay between dials while the connected validators are not a quorum, in milliseconds. It
-/// is short because the chain is halted until they connect.
-pub const DIAL_WITHOUT_QUORUM_MAX_MS: u64 = 1_000;
+pub(crate) const DIAL_MAX_MS: u64 = 60_000;
 /// Time a follower waits for an overdue block, or after startup, before it dials validators, in
 /// milliseconds.
-pub const FOLLOWER_PATIENCE_MS: u64 = 10_000;
-/// Initial delay before a local transaction is rebroadcast, in milliseconds. Doubles each time.
-pub const REBROADCAST_FIRST_MS: u64 = 2_000;
-/// Maximum delay before a local transaction is rebroadcast, in milliseconds.
-pub const REBROADCAST_MAX_MS: u64 = 60_000;
-/// Maximum number of local transactions tracked for rebroadcast. Those due last are dropped first.
-pub const REBROADCAST_MAX: usize = 10_000;
+pub(crate) const FOLLOWER_PATIENCE_MS: u64 = 10_000;
 
 // ---- HTTP -----------------------------------------------------------------------------------
 
-/// Maximum number of connections to each of the web and metrics servers. Further ones are closed at
-/// once.
-pub const HTTP_CONNECTIONS_MAX: usize = 1_024;
-/// Time to wait for request headers before closing the connection, in milliseconds. Also applies
-/// between requests.
-pub const HTTP_HEADERS_MS_MAX: u64 = 20_000;
-/// Maximum lifetime of a web or metrics connection, in milliseconds. The request in progress may
-/// finish.
-pub const HTTP_CONNECTION_MS_MAX: u64 = 600_000;
 /// Time a client has to read the last response of a connection, in milliseconds.
-pub const HTTP_LAST_ANSWER_MS_MAX: u64 = 10_000;
-/// Buffer for the headers of a request, in bytes. Longer headers are refused.
-pub const HTTP_HEADERS_BYTES_MAX: usize = 16 * 1024;
+pub(crate) const HTTP_LAST_ANSWER_MS_MAX: u64 = 10_000;
 
 /// Returns [`LATENCY_BUCKETS_US`] together with further bounds, ascending and in seconds.
 pub(crate) fn latency_buckets(further_us: &[u32]) -> impl Iterator<Item = f64> {

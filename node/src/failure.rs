@@ -34,7 +34,7 @@ impl Failure {
     }
 
     /// Like [`report`](Self::report), with the exit code of the process.
-    pub fn report_as(&self, exit: Exit, text: String) {
+    pub(crate) fn report_as(&self, exit: Exit, text: String) {
         let is_first = self.0.send_if_modified(|first| {
             let is_first = first.is_none();
             first.get_or_insert_with(|| Reason { text: text.clone(), exit });
@@ -70,14 +70,14 @@ impl Failure {
     }
 
     /// Runs the body of a thread, reporting any panic under the name `part`.
-    pub fn watch_thread(&self, part: &str, work: impl FnOnce()) {
+    pub(crate) fn watch_thread(&self, part: &str, work: impl FnOnce()) {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(work)) {
             self.report(format!("{part} panicked: {}", panic_text(panic.as_ref())));
         }
     }
 
     /// Runs the body of a task, reporting any panic under the name `part`.
-    pub async fn watch_task(self, part: &'static str, work: impl Future<Output = ()>) {
+    pub(crate) async fn watch_task(self, part: &'static str, work: impl Future<Output = ()>) {
         use futures::FutureExt;
         if let Err(panic) = AssertUnwindSafe(work).catch_unwind().await {
             self.report(format!("{part} panicked: {}", panic_text(panic.as_ref())));

@@ -55,42 +55,58 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, [`http_server`], [`version`], [`clock`], [`wallet`], [`config`] |
+//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, `http_server`, [`version`], [`clock`], [`wallet`], [`config`] |
 //! | disk and wire | [`store`], `relaunch`, [`network`] |
-//! | published state | [`view`], and `status`, which puts it into words, with its parts [`quorum`] and [`signing`] |
+//! | published state | [`view`], and `status`, which puts it into words |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
 //! | readers | `query`, [`metrics`], [`rpc`], [`web`] |
-//! | programs | [`node`], [`cli`], the benchmark `cost`, and the simulation `forwarding` |
+//! | programs | [`node`], [`cli`], `tests` |
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
-pub mod bounds;
-pub mod cli;
-pub mod clock;
 pub mod config;
-#[cfg(test)]
-mod cost;
-pub mod driver;
-pub mod failure;
-#[cfg(test)]
-mod forwarding;
-pub mod http_server;
-pub mod masternodes;
-pub mod metrics;
-mod mutex;
 pub mod network;
 pub mod node;
-mod platform;
+pub mod view;
+
+pub use failure::Reason;
+
+mod http_server;
+mod mutex;
 mod query;
 mod relaunch;
-pub mod rpc;
-mod status;
-pub mod store;
-pub mod sync;
-pub mod verify;
-pub mod version;
-pub mod view;
-pub mod web;
+#[cfg(test)]
+mod tests;
 
-pub use platform::released::{disk_space, open_files, priority, signals};
-pub use status::{quorum, signing};
+// Only the programs and tests of this workspace use these.
+#[doc(hidden)]
+pub mod bounds;
+#[doc(hidden)]
+pub mod cli;
+#[doc(hidden)]
+pub mod clock;
+#[doc(hidden)]
+pub mod driver;
+#[doc(hidden)]
+pub mod failure;
+#[doc(hidden)]
+pub mod masternodes;
+#[doc(hidden)]
+pub mod metrics;
+#[doc(hidden)]
+pub mod platform;
+#[doc(hidden)]
+pub mod rpc;
+#[doc(hidden)]
+pub mod store;
+#[doc(hidden)]
+pub mod sync;
+#[doc(hidden)]
+pub mod verify;
+#[doc(hidden)]
+pub mod version;
+#[doc(hidden)]
+pub mod web;
+#[doc(hidden)]
 pub use timecoin_client::{exit, wallet};
+mod status;
+pub use platform::released::{disk_space, open_files, priority, signals};

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::hash::{BlockHash, Txid};
+use timecoin_protocol::hash::{BlockHash, GenesisHash, Txid};
 use timecoin_protocol::validator::Height;
 
 results! {
@@ -94,6 +94,10 @@ results! {
         /// Number of addresses up to and including the last one that has money, or a transaction that this
         /// node knows.
         pub used: usize,
+        /// The positions, from 0, of the addresses that have money of any kind or a transaction in the pool.
+        pub funded: Vec<usize>,
+        /// Height of the last block of the state that the sum was read from.
+        pub height: Height,
     }
 
     /// An unspent output with its origin.
@@ -157,8 +161,7 @@ results! {
         /// The `before` of the next page. Null at the end.
         pub next: Option<Position>,
         /// The height from which this node knows all transactions. Above 1, older ones may be missing.
-        #[schemars(with = "Height")]
-        pub known_from: Option<Height>,
+        pub known_from: Height,
         /// A time in milliseconds: this node knows all transactions in blocks with a later time. 0 if it has
         /// all blocks, and null if it cannot tell.
         pub known_from_ms: Option<u64>,
@@ -169,6 +172,36 @@ results! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[schemars(extend("x-nullable" = true))]
         pub earlier: Option<Option<Position>>,
+        /// The last block of the state that this page was read from: its `height` and `time_ms`, the `genesis_hash`, and on
+        /// request the `total` of the addresses after it, with bonds. Only present with `tip` or `total`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub tip: Option<Tip>,
+    }
+
+    /// The last block of a state.
+    #[schemars(inline)]
+    pub struct Tip {
+        /// The hash that identifies the network.
+        pub genesis_hash: GenesisHash,
+        /// Height of the block.
+        pub height: Height,
+        /// Time of the block, in milliseconds.
+        pub time_ms: u64,
+        /// The sum of the addresses' unspent outputs after the block, with bonds. Only present with `total`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub total: Option<Amount>,
+    }
+
+    /// The addresses of recent transactions.
+    #[schemars(inline)]
+    pub struct Activity {
+        /// The first 4 bytes of each address's `owner`, joined, in hexadecimal. They are in no order, and may repeat.
+        pub prefixes: String,
+        /// Whether these are all. False if there are more than `limit`, if this node lacks one of the blocks, or if a version
+        /// up to 0.5.0 has stored one.
+        pub complete: bool,
+        /// The last block that is covered, as in `getaddresshistory`.
+        pub tip: Tip,
     }
 
     /// A transaction's effect on the requested addresses.

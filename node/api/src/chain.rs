@@ -53,13 +53,14 @@ results! {
         /// A snapshot download in progress.
         pub snapshot: Option<Fetching>,
         /// The rules of the next block.
-        #[schemars(with = "Rules")]
-        pub rules: Option<Rules>,
+        pub rules: Rules,
         /// A coming rule set.
         pub upgrade: Option<Upgrade>,
         /// Reasons why this node may be out of date, as in `/readyz`. Normally empty.
         #[serde(default)]
         pub warnings: Vec<String>,
+        /// The present time by this node's clock, in milliseconds. Wallets check deadlines against it.
+        pub now_ms: u64,
     }
 
     /// A range of blocks that a node lacks.

@@ -5,7 +5,7 @@
 //!
 //! - Amounts and weights are in units, and times count from 1970 UTC.
 //! - An `Option` is `null` in JSON, or absent with `skip_serializing_if`. A nested `Option` can be either.
-//! - Answers of released nodes parse too: a field that they lack has a default, or is `None`.
+//! - Answers of the last release parse too: a field that it lacks has a default, or is `None`.
 //! - Later versions add fields to answers. Programs read these types and do not construct them, and their
 //!   patterns end in `..`.
 

@@ -67,19 +67,9 @@ results! {
         pub connected_at: u64,
         /// Its points for breaking rules, which lead to a ban.
         pub penalty: u32,
-    }
-
-    /// A connected peer.
-    #[schemars(rename = "Peer")]
-    pub struct ListedPeer {
-        /// Its connection.
-        #[serde(flatten)]
-        pub peer: Peer,
         /// Whether this node has asked it to relay the validators' votes.
-        #[serde(default)]
         pub relay: bool,
         /// Number of hops in which votes reach it: 0 for a validator. Null if it would not deliver them.
-        #[serde(default)]
         pub hops: Option<u8>,
     }
 }

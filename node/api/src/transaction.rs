@@ -145,7 +145,7 @@ results! {
         pub location: Location,
     }
 
-    /// A transaction with its status and the owners of its inputs.
+    /// A transaction with its status, the owners of its inputs, and the groups that sign it.
     #[schemars(inline)]
     pub struct TransactionDetails {
         /// Its contents.
@@ -160,14 +160,6 @@ results! {
         /// Its times.
         #[serde(flatten)]
         pub times: Times,
-    }
-
-    /// A transaction with its status, the owners of its inputs, and the groups that sign it.
-    #[schemars(inline)]
-    pub struct TransactionWithGroups {
-        /// Its contents and status.
-        #[serde(flatten)]
-        pub details: TransactionDetails,
         /// The groups among its signers. Absent if there are none.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub groups: Vec<Group>,

@@ -83,20 +83,14 @@ results! {
         pub announced_ms: Option<u64>,
         /// Whether it is this node, or connected to it.
         pub connected: bool,
-    }
-
-    /// A current or upcoming validator.
-    #[schemars(rename = "Masternode")]
-    pub struct ListedMasternode {
-        /// Its place in the set, and its node.
-        #[serde(flatten)]
-        pub masternode: Masternode,
         /// Whether it is a current validator whose votes have stopped arriving.
-        #[schemars(with = "bool")]
-        pub silent: Option<bool>,
+        pub silent: bool,
         /// The part of `bond` that transactions in the pool withdraw.
-        #[schemars(with = "Weight")]
-        pub withdrawing: Option<Weight>,
+        pub withdrawing: Weight,
+        /// The name that its node claims, if this node knows one. Anyone can claim any name, so show it beside the key.
+        pub name: Option<String>,
+        /// The contact that its node claims, if this node knows one.
+        pub contact: Option<String>,
     }
 
     /// A validator's offence.
@@ -180,6 +174,18 @@ results! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[schemars(extend("x-nullable" = true))]
         pub signed_last_block: Option<Option<bool>>,
+        /// Whether the next step towards a vote is to bond money for its key, which has none.
+        pub needs_bond: bool,
+        /// The text of `status` without its general advice to bond, for a caller that has its own; null unless `needs_bond`.
+        pub status_without_advice: Option<String>,
+        /// The name that its node claims, if this node knows one. Anyone can claim any name, so show it beside the key.
+        pub name: Option<String>,
+        /// The contact that its node claims, if this node knows one.
+        pub contact: Option<String>,
+        /// The height from which on this node has all blocks; null while its disk does not answer.
+        pub first_block: Option<Height>,
+        /// The time of that block, or of the network's start for block 1, in milliseconds.
+        pub first_block_ms: Option<u64>,
     }
 
     /// The state of consensus, and the network's fixed parameters.

@@ -9,7 +9,7 @@ use crate::rpc::Presence;
 use crate::{Chain, Error};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use timecoin_api::ListedMasternode;
+use timecoin_api::Masternode;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
@@ -47,11 +47,10 @@ impl Listed {
         let list = chain.client().validators().await?;
         // Only a validator connects to all others. The public endpoint names no peer ids.
         let own = chain.client().network_info().await.ok().map(|info| info.peer_id);
-        let sees_all = own.is_some()
-            && list.iter().map(|it| &it.masternode).any(|entry| entry.index.is_some() && entry.peer_id == own);
-        let listed = |ListedMasternode { masternode: entry, silent, withdrawing, .. }| Self {
-            withdrawing: Amount(withdrawing.unwrap_or_default().0),
-            is_absent: silent == Some(true)
+        let sees_all = own.is_some() && list.iter().any(|entry| entry.index.is_some() && entry.peer_id == own);
+        let listed = |entry: Masternode| Self {
+            withdrawing: Amount(entry.withdrawing.0),
+            is_absent: entry.silent
                 || match (&entry.participation, entry.connected) {
                     (Some(seen), true) => {
                         seen.blocks > 0 && seen.signed == 0 && entry.vote.as_deref() == Some("fading")

@@ -88,7 +88,7 @@ fn log_panics() {
             return console::last_words(&line);
         }
         let backtrace = trace.map(tracing::field::display);
-        tracing::error!(target: "timecoin_node::cli::timed::logging", backtrace, "{text}"); // the released target
+        tracing::error!(backtrace, "{text}");
         if tokio::task::try_id().is_none() {
             DEAD_THREAD.report(text);
         }

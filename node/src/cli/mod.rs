@@ -8,11 +8,8 @@
 //! | layer | modules |
 //! |---|---|
 //! | messages | `installation`, `remedy`, `failure`, `json_log`, `console`, `logging` |
-//! | kept for released programs | `client`, [`account`] |
 //! | commands | `devnet`, `faucet`, `dev`, `timed` |
 
-pub mod account;
-mod client;
 mod console;
 mod dev;
 mod devnet;
@@ -26,10 +23,8 @@ mod logging;
 mod remedy;
 mod timed;
 
-pub use client::Client;
 pub use failure::{Failure, Misuse};
 pub use timecoin_client::cli::main as time_cli_main;
-pub use timecoin_client::{Rejection, RpcFailure};
 pub use timed::main as timed_main;
 
 use crate::exit::Exit;

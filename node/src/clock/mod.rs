@@ -1,11 +1,6 @@
 //! Time: a monotonic [`Clock`] for timeouts, the system's [`date`] for blocks and announcements,
 //! and the comparison of that date with those of the validators.
 
-mod block_offset;
-
-pub use block_offset::ClockOffset;
-
-use crate::bounds::CLOCK_OFFSET_MS_MAX;
 use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_protocol::engine::Time;
@@ -23,6 +18,8 @@ const LAG_DISTANCE_MS_MIN: u64 = 1_500;
 const LAG_JITTER_MS_MAX: u64 = 250;
 /// The end of the year 9999, the last date that can be printed, in milliseconds since 1970 UTC.
 const DATE_MS_MAX: u64 = 253_402_300_799_000;
+/// Clock offset from the validators above which the operator is warned, in milliseconds.
+const CLOCK_OFFSET_MS_MAX: u64 = 10_000;
 
 #[cfg(test)]
 thread_local! {

@@ -11,8 +11,6 @@ use tracing::level_filters::LevelFilter;
 
 /// Maximum length of a log filter that is set while the node runs, in bytes.
 const LOG_FILTER_BYTES_MAX: usize = 1_024;
-/// The released target of this module's log lines.
-const LOG_TARGET: &str = "timecoin_node::log_filter";
 
 /// The logger of this process, if it is `timed`.
 static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
@@ -53,9 +51,8 @@ pub(crate) fn set(filter: &str) -> Result<String, LogFilterError> {
     let mut logger = lock(&LOGGER);
     let logger = logger.as_mut().ok_or(LogFilterError::NotOwned)?;
     // The change is logged under whichever of the two filters shows it.
-    let report =
-        || tracing::info!(target: LOG_TARGET, filter, previous = logger.filter, "the operator changed the log filter");
-    let is_shown_before = tracing::enabled!(target: LOG_TARGET, Level::INFO);
+    let report = || tracing::info!(filter, previous = logger.filter, "the operator changed the log filter");
+    let is_shown_before = tracing::enabled!(Level::INFO);
     if is_shown_before {
         report();
     }

@@ -7,7 +7,7 @@ pub(crate) const SIZE_FORMAT: &str = "a size with a unit, such as 500MB, 5GB or 
 
 /// The limit on the blocks of a pruning node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Retention {
+pub enum Retention {
     /// The blocks of this many epochs (`node.keep_epochs`).
     Epochs(u64),
     /// As many blocks as fit into this many bytes, together with their index rows (`node.prune`).

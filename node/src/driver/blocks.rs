@@ -1,6 +1,5 @@
 //! Answers requests for blocks and snapshots from storage, without the driver.
 
-use crate::bounds::BLOCK_READS_MAX;
 use crate::network::{Command, InboundId};
 use crate::view::View;
 use std::sync::Arc;
@@ -12,6 +11,9 @@ use timecoin_protocol::validator::Height;
 use timecoin_protocol::wire::{BlocksRequest, Response, SnapshotRequest};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::task::TaskTracker;
+
+/// Maximum number of block requests served concurrently. Further ones are refused.
+const BLOCK_READS_MAX: usize = 4;
 
 /// Serves blocks and snapshots to peers, with bounded concurrency.
 #[derive(Clone, Debug)]
@@ -35,7 +37,7 @@ impl BlockServer {
     }
 
     /// Answers a request for a piece of a snapshot (D-21).
-    pub fn serve_snapshot(&self, id: InboundId, request: SnapshotRequest) {
+    pub(crate) fn serve_snapshot(&self, id: InboundId, request: SnapshotRequest) {
         self.answer(id, move |view| {
             let answer = view.snapshots.answer(request);
             if answer.is_none() && request == SnapshotRequest::Latest {

@@ -63,7 +63,7 @@ impl Consensus {
     ///
     /// # Errors
     /// Storage failed.
-    pub fn restore_hold(&mut self, block: Arc<CommittedBlock>) -> Result<(), TurnError> {
+    pub(crate) fn restore_hold(&mut self, block: Arc<CommittedBlock>) -> Result<(), TurnError> {
         self.decider.engine.restore_hold(block).map_err(|error| reason(&self.decider.engine, error))
     }
 

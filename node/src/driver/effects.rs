@@ -6,7 +6,6 @@ use super::rebroadcast::Rebroadcast;
 use super::stranded::is_unnoticed;
 use super::tags::{PeerTags, Waiting, outbound};
 use super::view_writer::ViewWriter;
-use crate::bounds::CALLS_WAITING_MAX;
 use crate::masternodes::Directory;
 use crate::mutex::lock;
 use crate::network::{Bundle, Command, GossipId};
@@ -26,6 +25,8 @@ use tokio::sync::mpsc;
 
 /// Time that a due rebroadcast waits for a turn before it causes one, in milliseconds.
 const REBROADCAST_SLACK_MS: u64 = 100;
+/// Maximum number of local callers awaiting admission. Beyond this, the oldest gets "busy".
+const CALLS_WAITING_MAX: usize = 8_192;
 
 /// Local callers that wait for the admission of their transaction.
 #[derive(Debug, Default)]

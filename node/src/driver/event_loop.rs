@@ -243,11 +243,10 @@ impl<'a> EventLoop<'a> {
         let note_vote = |vote: &BlockVote| self.view.last_votes.note(&vote.voter, vote.height.min(height.next()));
         match input {
             Input::Transactions(Source::Gossip(_, tag), _) => self.notes.push(Note::Processed(GossipId(tag.0))),
-            Input::Votes(peer, votes) => {
+            Input::Votes(_, votes) => {
                 for vote in votes {
                     if let Vote::Block(vote) = &**vote {
                         note_vote(vote);
-                        self.gaps.note_block_vote(*peer, height);
                     }
                 }
             }

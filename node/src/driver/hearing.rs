@@ -41,8 +41,6 @@ enum Source {
     Validator(PublicKey),
     /// A relay that reports its breaks, with the number of its present feed.
     Feed(u64),
-    /// A peer of an earlier release that has sent votes for the latest blocks.
-    EarlierRelay,
 }
 
 /// Watches the connections and the driver's own pace, and reports gaps to the engine.
@@ -59,8 +57,6 @@ pub(super) struct GapDetector {
     sources: BTreeMap<(PeerTag, Source), Time>,
     /// Whether the connected validators had over a third of the weight, so that each final payment needs one of them.
     has_weak_quorum: bool,
-    /// The peers that have sent votes for the latest blocks, each with our tip at that time.
-    relays: BTreeMap<PeerTag, Height>,
     /// Last time at which a peer had no block that this node lacked, besides one that may be on its way.
     in_sync_at: Time,
 }
@@ -76,16 +72,11 @@ impl GapDetector {
             cause: Some(GapCause::Start),
             sources: BTreeMap::new(),
             has_weak_quorum: false,
-            relays: BTreeMap::new(),
             in_sync_at: Time(0),
         }
     }
 
-    pub fn note_block_vote(&mut self, peer: PeerTag, own_tip: Height) {
-        self.relays.insert(peer, own_tip);
-    }
-
-    pub fn note_status(&mut self, peer_tip: Height, own_tip: Height, now: Time) {
+    pub(crate) fn note_status(&mut self, peer_tip: Height, own_tip: Height, now: Time) {
         if peer_tip <= own_tip.next() {
             self.in_sync_at = now;
         }
@@ -137,7 +128,7 @@ impl GapDetector {
     }
 
     /// Returns the state after a turn, for readers.
-    pub fn hearing(&mut self, engine: &Engine<LedgerStore>) -> Hearing {
+    pub(crate) fn hearing(&mut self, engine: &Engine<LedgerStore>) -> Hearing {
         self.cause.take_if(|_| !engine.has_gap());
         match self.cause {
             _ if self.is_needed_for_finality(engine) => Hearing::Complete,
@@ -172,14 +163,10 @@ impl GapDetector {
             self.peers.peer(*tag).filter(is_whole).is_some_and(|peer| match source {
                 Source::Validator(key) => !has_lost_quorum && self.directory.node_of(key) == Some(peer),
                 Source::Feed(number) => position.feeds.get(&peer) == Some(&Some(*number)),
-                Source::EarlierRelay => true,
             })
         });
         let is_unbroken = self.sources.values().any(|since| *since <= now);
 
-        // Forget peers that have sent no block vote at the last three heights. One height would be too strict: votes
-        // may arrive after their block, or be dropped as duplicates because a status response brought them first.
-        self.relays.retain(|tag, tip| tip.next().next() >= state.height && self.peers.peer(*tag).is_some());
         let present = self.present_sources(state, &position);
         // Decide from when we rely on a new source of votes. Normally we wait for `SOURCE_OVERLAP_MS`: the old sources
         // may be dead without our knowing yet, and relying on the new one at once would hide the votes lost meanwhile.
@@ -200,17 +187,8 @@ impl GapDetector {
         let nodes =
             weighted.filter_map(|member| Some((self.directory.node_of(&member.key)?, Source::Validator(member.key))));
         // Count the connected validators as sources of votes only if they hold over a third of the weight together.
-        // With less, a payment could become final without a vote from any of them, and we would miss it. Validators
-        // that run an earlier release always count: they may be relaying the others' votes, but do not report it, and
-        // so have no entry in `feeds`.
-        let mut sources: Vec<_> =
-            nodes.filter(|(peer, _)| self.has_weak_quorum || !position.feeds.contains_key(peer)).collect();
-        if sources.is_empty() {
-            let senders = self.relays.keys().filter_map(|tag| self.peers.peer(*tag));
-            sources.extend(
-                senders.filter(|peer| !position.feeds.contains_key(peer)).map(|peer| (peer, Source::EarlierRelay)),
-            );
-        }
+        // With less, a payment could become final without a vote from any of them, and we would miss it.
+        let mut sources: Vec<_> = if self.has_weak_quorum { nodes.collect() } else { Vec::new() };
         sources.extend(position.feeds.iter().filter_map(|(peer, feed)| Some((*peer, Source::Feed((*feed)?)))));
         sources.retain(|(peer, _)| !position.frozen.contains(peer));
         sources.into_iter().filter_map(|(peer, source)| Some((self.peers.known(&peer)?, source))).collect()

@@ -54,7 +54,7 @@ pub struct Intake {
 
 impl Intake {
     /// Handles calls until stopped.
-    pub async fn take_calls(self: Arc<Self>, mut calls: mpsc::Receiver<Call>, stop: CancellationToken) {
+    pub(crate) async fn take_calls(self: Arc<Self>, mut calls: mpsc::Receiver<Call>, stop: CancellationToken) {
         let take = async {
             while let Some(call) = calls.recv().await {
                 self.call(call);
@@ -235,7 +235,7 @@ impl Intake {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cost::{load, node::Parts};
+    use crate::tests::cost::{load, node::Parts};
     use timecoin_testkit::key;
     use tokio::sync::oneshot;
 

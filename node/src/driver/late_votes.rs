@@ -36,7 +36,7 @@ impl<T> LateVotes<T> {
     }
 
     /// Returns all messages once there are enough, or the first has waited long enough.
-    pub fn take_due(&mut self, now: Time) -> Vec<T> {
+    pub(crate) fn take_due(&mut self, now: Time) -> Vec<T> {
         let is_full = self.waiting.len() >= LATE_VOTES_MAX;
         let due = self.deadline.take_if(|at| is_full || *at <= now);
         due.map(|_| std::mem::take(&mut self.waiting)).unwrap_or_default()

@@ -79,16 +79,12 @@ mod summary;
 mod threads;
 mod view_writer;
 
-#[doc(no_inline)]
-pub use ViewWriter as Readers;
 pub use outbox::Outbox;
 pub use rebroadcast::Rebroadcast;
 pub use recovery_quota::RecoveryQuota;
 pub use view_writer::ViewWriter;
-#[doc(hidden)]
-pub use {crate::sync as snapshots, crate::sync::Level, RecoveryQuota as Listeners};
 
-use crate::bounds::{DRIVER_BULK_BYTES_MAX, DRIVER_INPUTS_MAX, DRIVER_URGENT_BYTES_MAX};
+use crate::bounds::DRIVER_INPUTS_MAX;
 use crate::clock::Clock;
 use crate::exit::Exit;
 use crate::platform::{BEHIND_CONSENSUS, lower_priority};
@@ -109,6 +105,10 @@ use timecoin_protocol::hash::Txid;
 
 /// Number of transactions from which a block is executed beside the driver.
 pub(crate) const EXECUTOR_TRANSACTIONS_MIN: usize = 32;
+/// Maximum size of the consensus inputs queued for the driver, in bytes. One input always fits.
+const DRIVER_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// Maximum size of the transactions queued for the driver, in bytes. One input always fits.
+const DRIVER_BULK_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Creates the driver's bounded queue.
 #[must_use]

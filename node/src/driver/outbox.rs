@@ -1,12 +1,15 @@
 //! Batches outgoing transactions. The first is gossiped at once, and those that follow within a few
 //! milliseconds share a message (`SPEC.md` N-3).
 
-use crate::bounds::GOSSIP_INTERVAL_MS;
 use std::sync::Arc;
 use timecoin_protocol::bounds::{GOSSIP_TRANSACTIONS_BYTES_TARGET, GOSSIP_TRANSACTIONS_MAX};
 use timecoin_protocol::codec::append;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::transaction::Transaction;
+
+/// Maximum batching delay for gossiped transactions, in milliseconds. The first one after an idle
+/// interval is sent at once.
+const GOSSIP_INTERVAL_MS: u64 = 5;
 
 /// Transactions waiting to be batched. They are sent at the end of the first turn after
 /// [`GOSSIP_INTERVAL_MS`], which bounds their number.

@@ -110,7 +110,7 @@ impl Publisher {
     }
 
     /// Makes turns durable, and returns what had to wait for that.
-    pub fn persist(
+    pub(crate) fn persist(
         &mut self,
         writer: &mut Writer,
         pending: PendingTurns<Note>,

@@ -2,11 +2,17 @@
 //! reached no peer, and a follower casts no votes that would prompt peers to fetch them.
 
 use super::stranded::Stranded;
-use crate::bounds::{REBROADCAST_FIRST_MS, REBROADCAST_MAX, REBROADCAST_MAX_MS};
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::hash::Txid;
+
+/// Initial delay before a local transaction is rebroadcast, in milliseconds. Doubles each time.
+const REBROADCAST_FIRST_MS: u64 = 2_000;
+/// Maximum delay before a local transaction is rebroadcast, in milliseconds.
+const REBROADCAST_MAX_MS: u64 = 60_000;
+/// Maximum number of local transactions tracked for rebroadcast. Those due last are dropped first.
+const REBROADCAST_MAX: usize = 10_000;
 
 /// Local transactions scheduled for rebroadcast, earliest first.
 #[derive(Debug, Default)]

@@ -43,7 +43,7 @@ impl Settled {
     }
 
     /// Returns the next portion if it is due. It never parts the two statuses of one payment.
-    pub fn take_due(&mut self, now: Time) -> Vec<Report> {
+    pub(crate) fn take_due(&mut self, now: Time) -> Vec<Report> {
         if self.deadline().is_none_or(|at| at > now) {
             return Vec::new();
         }

@@ -11,9 +11,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use timecoin_protocol::engine::{BlockJob, Effect, Engine, Executed, Input, Record, Time, Turn};
 use timecoin_protocol::ledger::Unavailable;
 
-#[doc(no_inline)]
-pub use {PENDING_TURNS_MAX as SEALED_TURNS_MAX, PendingTurns as Sealed};
-
 /// Maximum number of turns that wait for the writer, or share a sync. Then the decider waits, which is the
 /// backpressure of a slow disk.
 pub const PENDING_TURNS_MAX: usize = 32;

@@ -1,12 +1,14 @@
 //! The engine's state after a turn, as the stages behind the writer need it.
 
-use crate::bounds::GAUGES_INTERVAL_MS;
 use crate::store::LedgerStore;
 use crate::sync::PeerHeights;
 use std::sync::Arc;
 use timecoin_protocol::engine::{Engine, Gauges, Hold, Participation, Time};
 use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Height;
+
+/// Interval between gauge updates while nothing else changes, in milliseconds.
+const GAUGES_INTERVAL_MS: u64 = 100;
 
 /// The state that readers see once its turn is durable. Clones are cheap.
 #[derive(Clone, Debug)]

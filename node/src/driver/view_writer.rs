@@ -27,8 +27,6 @@ use timecoin_protocol::validator::ValidatorSet;
 
 /// Maximum number of events that are sent to subscribers in a row.
 const EVENT_BATCH_MAX: usize = 1_024;
-/// The released target of this module's log lines.
-const LOG_TARGET: &str = "timecoin_node::driver::readers";
 
 /// The only writer of the view's pool, outcomes, state and gauges.
 #[derive(Debug)]
@@ -94,7 +92,7 @@ impl ViewWriter {
         let Summary { state, peer_heights, gauges, .. } = summary;
         let moved = self.state.hash != state.hash;
         if self.state.rules != state.rules {
-            tracing::info!(target: LOG_TARGET, rule_set = %state.rules, height = %state.height, "the network changed its rules");
+            tracing::info!(rule_set = %state.rules, height = %state.height, "the network changed its rules");
         }
         let before = moved.then(|| std::mem::replace(&mut self.state, Arc::clone(state)));
         if moved {
@@ -204,7 +202,6 @@ impl ViewWriter {
                 self.note_signers(&block, &delta.state);
                 self.settled.next_block(delta.txids.len()).into_iter().for_each(|report| self.status(report));
                 tracing::debug!(
-                    target: LOG_TARGET,
                     height = delta.state.height.0,
                     hash = %delta.state.hash,
                     transactions = delta.txids.len(),
@@ -217,18 +214,18 @@ impl ViewWriter {
                 let validator = evidence.offender();
                 let kind = evidence.kind();
                 let epoch = evidence.epoch();
-                tracing::warn!(target: LOG_TARGET, %validator, %kind, %epoch, "a validator signed messages that contradict each other");
+                tracing::warn!(%validator, %kind, %epoch, "a validator signed messages that contradict each other");
                 self.view.accused.insert(validator, kind);
             }
-            Event::Epoch { epoch, start } => tracing::info!(target: LOG_TARGET, %epoch, %start, "epoch began"),
+            Event::Epoch { epoch, start } => tracing::info!(%epoch, %start, "epoch began"),
             Event::FinalityLost { txid, epoch } => {
-                tracing::error!(target: LOG_TARGET, %txid, %epoch, "a final transaction is in no block: a third of the weight is faulty");
+                tracing::error!(%txid, %epoch, "a final transaction is in no block: a third of the weight is faulty");
                 self.queue(ViewEvent::FinalityLost);
             }
             Event::Signing(signing) => self.signing(&signing),
             // The publisher stops the node on a fork before it passes on any event.
             Event::Fork(_) => {}
-            Event::Round { height, round } => tracing::debug!(target: LOG_TARGET, %height, %round, "round"),
+            Event::Round { height, round } => tracing::debug!(%height, %round, "round"),
         }
     }
 
@@ -243,10 +240,10 @@ impl ViewWriter {
             // wait some seconds more (except on a devnet), which is worth logging.
             _ if outlook.needs_no_answer() && (!is_stale || genesis.network == NetworkKind::Devnet) => {}
             (Some(reason), Signing::Disabled(_)) => {
-                tracing::warn!(target: LOG_TARGET, reason, remedy = remedy(signing), "signing disabled")
+                tracing::warn!(reason, remedy = remedy(signing), "signing disabled")
             }
-            (Some(reason), _) => tracing::info!(target: LOG_TARGET, reason, "signing not enabled yet"),
-            (None, _) => tracing::info!(target: LOG_TARGET, "signing enabled"),
+            (Some(reason), _) => tracing::info!(reason, "signing not enabled yet"),
+            (None, _) => tracing::info!("signing enabled"),
         }
     }
 

@@ -6,9 +6,7 @@ mod proxies;
 pub(crate) use hosts::{Foreign, Hosts};
 pub(crate) use proxies::{FORWARDED_FOR, forwarded_for, is_proxy};
 
-use crate::bounds::{
-    HTTP_CONNECTION_MS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX, HTTP_HEADERS_MS_MAX, HTTP_LAST_ANSWER_MS_MAX,
-};
+use crate::bounds::HTTP_LAST_ANSWER_MS_MAX;
 use crate::platform::{Visitor, open_files_max};
 use axum::serve::Listener;
 use axum::{BoxError, Router};
@@ -25,6 +23,18 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+
+/// Maximum number of connections to each of the web and metrics servers. Further ones are closed at
+/// once.
+const HTTP_CONNECTIONS_MAX: usize = 1_024;
+/// Time to wait for request headers before closing the connection, in milliseconds. Also applies
+/// between requests.
+const HTTP_HEADERS_MS_MAX: u64 = 20_000;
+/// Maximum lifetime of a web or metrics connection, in milliseconds. The request in progress may
+/// finish.
+const HTTP_CONNECTION_MS_MAX: u64 = 600_000;
+/// Buffer for the headers of a request, in bytes. Longer headers are refused.
+const HTTP_HEADERS_BYTES_MAX: usize = 16 * 1024;
 
 /// The answer to a client for which no descriptor is left.
 const TOO_MANY_REQUESTS: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nConnection: close\r\n\

@@ -88,7 +88,7 @@ impl Directory {
     }
 
     /// Returns whether this node has gone from no peers to some since the last call.
-    pub fn take_rejoined(&self) -> bool {
+    pub(crate) fn take_rejoined(&self) -> bool {
         std::mem::take(&mut lock(&self.ready).rejoined)
     }
 

@@ -6,10 +6,7 @@ use super::known_peers::{KnownPeer, KnownPeers, Saved};
 use super::own_key::OwnKey;
 use super::pauses::Pauses;
 use super::profiles;
-use crate::bounds::{
-    ANNOUNCE_FIRST_MS, ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, DIAL_WITHOUT_QUORUM_MAX_MS, FOLLOWER_PATIENCE_MS,
-    REDIAL_MAX_MS,
-};
+use crate::bounds::{ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS};
 use crate::clock::{self, Clock, ValidatorDates, date};
 use crate::network::{Command, GossipId, LocalAddresses, STORED_ANNOUNCEMENT, is_circuit};
 use crate::view::{MasternodeEntry, View};
@@ -34,6 +31,12 @@ const ANNOUNCE_MS_PER_VALIDATOR: u64 = 50;
 const TICK: Duration = Duration::from_millis(250);
 /// Interval between refreshes of the peer list and the known peers file.
 const REFRESH_MS: u64 = 1_000;
+/// Initial interval between this node's announcements, in milliseconds. Doubles each time, and
+/// resets as N-34 says.
+const ANNOUNCE_FIRST_MS: u64 = 250;
+/// Maximum delay between dials while the connected validators are not a quorum, in milliseconds. It
+/// is short because the chain is halted until they connect.
+const DIAL_WITHOUT_QUORUM_MAX_MS: u64 = 1_000;
 
 /// Number of a missing node's announcements of circuits that are answered at once (N-35).
 const PROMPT_ANSWERS_MAX: u8 = 3;

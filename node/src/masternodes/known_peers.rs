@@ -1,7 +1,6 @@
 //! `peers.json`: the last known nodes of validators, and other peers that have worked. A node rejoins the network
 //! through them when no bootstrap peer answers. The file is only a hint: a wrong entry costs one dial.
 
-use crate::bounds::KNOWN_NODES_MAX;
 use libp2p::{Multiaddr, PeerId};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -9,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 const FILE: &str = "peers.json";
 const NEW_FILE: &str = "peers.json.new";
+/// Maximum number of entries in the known peers file.
+const KNOWN_NODES_MAX: usize = 512;
 
 /// A peer and its addresses.
 pub type KnownPeer = (PeerId, Vec<Multiaddr>);

@@ -22,7 +22,7 @@ impl Family {
     }
 
     /// Creates a metric in a base unit, which is added to its name.
-    pub const fn with_unit(name: &'static str, about: &'static str, unit: Unit) -> Self {
+    pub(crate) const fn with_unit(name: &'static str, about: &'static str, unit: Unit) -> Self {
         Self { name, about, unit: Some(unit) }
     }
 }

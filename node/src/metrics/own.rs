@@ -71,7 +71,7 @@ impl OwnValidator {
 
     /// Like [`observe`](Self::observe), but skips the blocks from before the node's first start.
     /// Blocks that the validator missed during a later absence still count.
-    pub fn observe_replayed(&mut self, block: &CommittedBlock, state: &ChainState) {
+    pub(crate) fn observe_replayed(&mut self, block: &CommittedBlock, state: &ChainState) {
         if self.is_joining { self.advance(state) } else { self.observe(block, state) }
     }
 

@@ -22,9 +22,7 @@ impl Bucket {
 
     /// Takes `tokens` tokens, if available.
     pub(crate) fn take_many(&mut self, tokens: f64, now: Instant, rate: f64, burst: f64) -> bool {
-        let elapsed = now.saturating_duration_since(self.refilled).as_secs_f64();
-        self.tokens = (self.tokens + elapsed * rate).min(burst);
-        self.refilled = now;
+        self.refill(now, rate, burst);
         if self.tokens < tokens {
             return false;
         }
@@ -32,8 +30,16 @@ impl Bucket {
         true
     }
 
+    /// Adds what the bucket has gained, and returns its tokens. A debt is negative.
+    pub(crate) fn refill(&mut self, now: Instant, rate: f64, burst: f64) -> f64 {
+        let elapsed = now.saturating_duration_since(self.refilled).as_secs_f64();
+        self.tokens = (self.tokens + elapsed * rate).min(burst);
+        self.refilled = self.refilled.max(now);
+        self.tokens
+    }
+
     /// Takes tokens even if that leaves a debt.
-    pub(super) fn charge(&mut self, tokens: f64) {
+    pub(crate) fn charge(&mut self, tokens: f64) {
         self.tokens -= tokens;
     }
 }

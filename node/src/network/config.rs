@@ -1,7 +1,7 @@
 //! Network configuration and startup errors.
 
 use super::{BootstrapInfo, LocalAddresses, PeerControl, PeerInfo, PeerRules, RelayNeeds, Transfers};
-use crate::bounds::{BAN_MS, PEERS_MAX};
+use crate::bounds::PEERS_MAX;
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
@@ -11,6 +11,9 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 use tokio::sync::watch;
+
+/// Duration of an automatic ban, in milliseconds.
+const BAN_MS: u64 = 600_000;
 
 /// Configuration of the network layer.
 #[derive(Clone, Debug)]

@@ -73,8 +73,6 @@ mod requests;
 mod task;
 mod transport;
 
-#[doc(no_inline)]
-pub use Permit as Room;
 pub(crate) use address_book::{KnownPeer, LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};

@@ -32,12 +32,6 @@ impl Load {
     pub fn amount(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
-
-    /// Former name of [`try_acquire`](Self::try_acquire).
-    #[must_use]
-    pub fn room(&self, amount: usize, max: usize) -> Option<Permit> {
-        self.try_acquire(amount, max)
-    }
 }
 
 impl Drop for Permit {

@@ -46,7 +46,7 @@ pub(super) fn check(paths: &[WrittenPath]) -> Result<(), StoreError> {
 pub(super) fn prune_full(dir: &Path, genesis: &Genesis, retention: Option<Retention>) {
     let Some(budget @ Retention::Bytes(_)) = retention else { return };
     let is_full = fullest_disk(dir).is_some_and(|(free_bytes, _)| DiskSpace::of(free_bytes) == DiskSpace::Exhausted);
-    if is_full && let Err(error) = Maintenance::of(dir, None).and_then(|files| files.prune_within(genesis, budget)) {
+    if is_full && let Err(error) = Maintenance::of(dir, None).and_then(|files| files.prune(genesis, budget)) {
         tracing::warn!(%error, "the disk is full, and old blocks were not removed");
     }
 }

@@ -19,11 +19,11 @@ use crate::network::{self, Control, Counters, Network, Port};
 use crate::platform::anchored;
 use crate::rpc::{self, Calls};
 use crate::store::{
-    ChainReader, LongWork, Opened, Store, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
+    ChainReader, LongWork, Opened, Store, StoreError, StoreFile, SyncTimes, disks_of, remove_unfinished, suspect_ledger,
 };
 use crate::sync::SnapshotRequests;
 use crate::sync::fetch::{BLOCKLESS_MAX, Fetcher};
-use crate::sync::keep::keep_within;
+use crate::sync::keep::keep;
 use crate::sync::repair::BlockRepairer;
 use crate::verify::cache::CheckedSignatures;
 use crate::verify::seen::SeenVotes;
@@ -336,10 +336,7 @@ impl Core {
     /// Starts the tasks that write and fetch snapshots, and fetch damaged blocks.
     fn start_snapshots(&self, requests: Arc<SnapshotRequests>, commands: mpsc::Sender<network::Command>) {
         let stop = self.running.stop.clone();
-        self.spawn(
-            "the snapshot writer",
-            keep_within(Arc::clone(&self.view), self.builder.config.retention, stop.clone()),
-        );
+        self.spawn("the snapshot writer", keep(Arc::clone(&self.view), self.builder.config.retention, stop.clone()));
         let repairer = BlockRepairer { directory: Arc::clone(&self.directory), requests: Arc::clone(&requests) };
         self.spawn("the block repairer", repairer.run(stop.clone()));
         if self.builder.config.archive {
@@ -387,7 +384,7 @@ impl Core {
                         suspect_ledger(&dir);
                     }
                     match error {
-                        DriverError::Turn(TurnError::Store(error)) if error.is_loss() => {
+                        DriverError::Turn(TurnError::Store(error @ StoreError::Lost { .. })) => {
                             failure.report_loss(error.to_string())
                         }
                         error => failure.report_as(error.exit(), error.to_string()),

@@ -27,11 +27,11 @@ pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<
     Ok((with_rewards(sums, reader, owner, state), is_whole))
 }
 
-/// Returns the sum of the owners' balances, and the positions of those with money or a transaction in the pool.
+/// Returns the sum of the owners' balances.
 ///
 /// # Errors
 /// Storage failed.
-pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<(BalanceSum, Vec<usize>), RpcError> {
+pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, RpcError> {
     let Pinned { state, chain, pool } = &*reader.pinned();
     let mut distinct = owners.to_vec();
     distinct.sort_unstable();
@@ -67,7 +67,7 @@ pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<(BalanceSum, Ve
     }
     let spendable = owners.iter().map(|owner| active.get(owner).copied().unwrap_or_default()).collect();
     let funded = (0..).zip(owners).filter(|(_, owner)| active.contains_key(owner)).map(|(at, _)| at).collect();
-    Ok((BalanceSum { known_from: chain.known_from(), total, spendable, used, _more: () }, funded))
+    Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, funded, height: state.height, _more: () })
 }
 
 fn with_rewards(sums: Balance, reader: &Reader, owner: &Owner, state: &ChainState) -> Balance {

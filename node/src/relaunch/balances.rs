@@ -141,7 +141,9 @@ impl Balances {
             let amount = Amount(of_bonders.get(&owner).copied().unwrap_or(units));
             if amount >= minimum.max(Amount(DUST_UNITS)) {
                 coins += 1;
-                outputs.extend((coins <= COINS_MAX).then_some(Output { amount, lock: Lock::Address(owner) }));
+                if coins <= COINS_MAX {
+                    outputs.push(Output { amount, lock: Lock::Address(owner) });
+                }
             } else if amount > Amount::ZERO {
                 owners += 1;
                 add(&mut sum.0, amount.units());

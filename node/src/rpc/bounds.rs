@@ -6,7 +6,7 @@ pub const REQUEST_BYTES_MAX: u32 = 4 * 1024 * 1024;
 /// Beyond it, the connection is closed; a WebSocket gets the close code 1009.
 pub(super) const DISCARDED_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Time allowed for sending a request body, in milliseconds. A slower client gets HTTP 408.
-pub const REQUEST_MS_MAX: u64 = 30_000;
+pub(crate) const REQUEST_MS_MAX: u64 = 30_000;
 /// Largest response body, in bytes. A larger one is replaced by error -32008; ask for less
 /// (verbosity 1 instead of 2, a smaller limit).
 pub const RESPONSE_BYTES_MAX: u32 = 64 * 1024 * 1024;
@@ -17,14 +17,14 @@ pub(super) const COMPRESSED_BYTES: std::ops::RangeInclusive<usize> = 512..=32 * 
 pub const BATCH_REQUESTS_MAX: u32 = 1_000;
 /// Maximum number of the operator's active requests plus WebSocket connections. Further requests get
 /// HTTP 429.
-pub const CONNECTIONS_MAX: u32 = 2_048;
+pub(crate) const CONNECTIONS_MAX: u32 = 2_048;
 /// Maximum number of subscriptions per WebSocket. Further ones are refused with error -32006.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 64;
 /// Socket send buffer per client, in bytes (some systems double it). Writing pauses when it is
 /// full. Allows 1 MB/s at a 100 ms round trip.
-pub const UNREAD_BYTES_MAX: u32 = 64 * 1024;
+pub(crate) const UNREAD_BYTES_MAX: u32 = 64 * 1024;
 /// Capacity of a WebSocket's send queue. If it is full, subscriptions wait and fall behind.
-pub const CONNECTION_MESSAGES_MAX: u32 = 128;
+pub(crate) const CONNECTION_MESSAGES_MAX: u32 = 128;
 /// Maximum number of a WebSocket's requests that run or whose responses are unsent, not counting
 /// those that wait for the network. At the limit, the node reads no further request.
 pub(super) const SOCKET_REQUESTS_MAX: usize = 16;
@@ -33,53 +33,49 @@ pub(super) const SOCKET_REQUESTS_MAX: usize = 16;
 pub(super) const SOCKET_LINGER_MS: u64 = 2_000;
 /// Interval between WebSocket pings, in milliseconds. A client that is silent for two intervals is
 /// disconnected.
-pub const PING_INTERVAL_MS: u64 = 30_000;
+pub(crate) const PING_INTERVAL_MS: u64 = 30_000;
 /// Time a subscription may wait on a full send queue before it is closed, in milliseconds.
-pub const SUBSCRIBER_STALL_MS_MAX: u64 = 10_000;
+pub(crate) const SUBSCRIBER_STALL_MS_MAX: u64 = 10_000;
 /// Number of readers of all events from which subscribers to all payments are notified in groups.
 pub(super) const PROMPT_SUBSCRIBERS_MAX: usize = 20;
 /// Maximum interval between groups of notifications, in milliseconds.
 pub(super) const SUBSCRIBER_PAUSE_MS_MAX: u64 = 50;
 /// Maximum number of concurrent database reads. Further calls wait.
-pub const STORAGE_READS_MAX: usize = 32;
+pub(crate) const STORAGE_READS_MAX: usize = 32;
 /// Maximum number of clients waiting for finality. Further ones are refused with reason `busy`.
-pub const WAITERS_MAX: usize = 100_000;
+pub(crate) const WAITERS_MAX: usize = 100_000;
 /// Maximum finality timeout that a call may request, in milliseconds.
 pub const WAIT_MS_MAX: u64 = 600_000;
 /// Default finality timeout, in milliseconds.
-pub const WAIT_MS_DEFAULT: u64 = 30_000;
+pub(crate) const WAIT_MS_DEFAULT: u64 = 30_000;
 /// Maximum number of transactions per `testmempoolaccept` call.
-pub const TESTED_TRANSACTIONS_MAX: usize = 25;
+pub(crate) const TESTED_TRANSACTIONS_MAX: usize = 25;
 /// Maximum number of transactions per `sendrawtransactions` call.
 pub const SENT_TRANSACTIONS_MAX: usize = 1_000;
 /// Maximum number of transactions that one `sendrawtransactions` call submits concurrently.
-pub const SENT_AT_ONCE_MAX: usize = 256;
+pub(crate) const SENT_AT_ONCE_MAX: usize = 256;
 /// Maximum page size of `listunspent`.
 pub const UNSPENT_LIMIT_MAX: u64 = 10_000;
 /// Default page size of `listunspent`.
-pub const UNSPENT_LIMIT_DEFAULT: u64 = 1_000;
+pub(crate) const UNSPENT_LIMIT_DEFAULT: u64 = 1_000;
 /// Maximum page size of `getaddresshistory`.
 pub const HISTORY_LIMIT_MAX: u64 = 1_000;
 /// Default page size of `getaddresshistory`.
-pub const HISTORY_LIMIT_DEFAULT: u64 = 50;
+pub(crate) const HISTORY_LIMIT_DEFAULT: u64 = 50;
 /// Maximum number of addresses in one call, except for `sumbalances`.
 pub(super) const ADDRESSES_MAX: usize = 100;
 /// Maximum number of addresses in a call of `sumbalances`.
 pub(super) const SUMMED_ADDRESSES_MAX: usize = 1_000;
-/// Number of outputs per database read when summing a balance.
-pub const BALANCE_PAGE_OUTPUTS: usize = crate::bounds::BALANCE_PAGE_OUTPUTS;
 /// Maximum page size of `getheaders`.
 pub const HEADERS_MAX: u64 = 1_000;
 /// Default page size of `getheaders`.
-pub const HEADERS_DEFAULT: u64 = 100;
+pub(crate) const HEADERS_DEFAULT: u64 = 100;
 /// Size at which a `getheaders` page ends early, in bytes of JSON.
-pub const HEADERS_BYTES_TARGET: usize = 4 * 1024 * 1024;
-/// Unused: an answer reads pool and chain at one height in its first attempt.
-pub const READ_ATTEMPTS_MAX: usize = 3;
+pub(crate) const HEADERS_BYTES_TARGET: usize = 4 * 1024 * 1024;
 /// Number of txids up to which a subscription is routed. One with more reads all events itself.
 pub(super) const ROUTED_TXIDS_MAX: usize = 1_000;
 /// Maximum number of events queued per routed subscription. Beyond this, it has lagged.
-pub const FOLLOWED_TRANSACTIONS_MAX: usize = crate::bounds::EVENTS_MAX;
+pub(crate) const FOLLOWED_TRANSACTIONS_MAX: usize = crate::bounds::EVENTS_MAX;
 
 // Guests are callers without the password: allowed web pages, and the public. Where a limit says
 // "evicts", the client that holds the most loses its oldest connection.

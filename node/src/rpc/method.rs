@@ -5,6 +5,7 @@ use super::events::Topic;
 use super::params::{FromParam, describe};
 use crate::query::{RpcError, code};
 use futures::future::BoxFuture;
+use schemars::{Schema, SchemaGenerator};
 use serde_json::Value;
 use std::sync::Arc;
 use timecoin_api::check_unique_names;
@@ -99,6 +100,15 @@ pub struct Method {
     pub access: Access,
     /// Its implementation.
     pub handler: Handler,
+    /// Base cost on the public endpoint, or `None` if the method is not offered there.
+    pub public: Option<u32>,
+    /// Whether the answer depends on the latest payments. Its objects and errors then have the field `current`, which
+    /// says whether this node can know those payments.
+    pub about_money: bool,
+    /// Whether a call waits for the network, and so lets later calls of its connection pass.
+    pub is_waiting: bool,
+    /// Returns the schema of the result.
+    pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
 impl Method {

@@ -4,7 +4,7 @@
 //! repeats as text, for clients whose JSON parser rounds integers above 2^53.
 
 use super::events::Topic;
-use super::methods::define::Details;
+use super::method::Method;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{Schema, SchemaGenerator};
@@ -17,21 +17,11 @@ const COMPONENTS: &str = "#/components/schemas/";
 /// Name of the component for amounts and weights.
 const UNITS: &str = "Units";
 
-/// Field that says whether the node is current. The server adds it, since the released types of `timecoin-api` cannot gain it.
+/// Field that says whether the node is current. The server adds it to each object and error of a method about money.
 pub(super) const CURRENT: &str = "current";
 
 /// A function that returns the schema of a type.
 pub(super) type Describe = fn(&mut SchemaGenerator) -> Schema;
-
-/// Released components that no result refers to, because results include their fields.
-const INCLUDED: [Describe; 6] = [
-    SchemaGenerator::subschema_for::<api::Coin>,
-    SchemaGenerator::subschema_for::<api::Finality>,
-    SchemaGenerator::subschema_for::<api::Header>,
-    SchemaGenerator::subschema_for::<api::MinimumFees>,
-    SchemaGenerator::subschema_for::<api::Output>,
-    SchemaGenerator::subschema_for::<api::Status>,
-];
 
 /// The schemas of all results and notifications.
 #[derive(Debug)]
@@ -44,7 +34,7 @@ pub(super) struct Schemas {
 
 impl Schemas {
     /// Derives the schemas of the methods' results and of the notifications.
-    pub(super) fn new(methods: &[(&'static str, &Details)]) -> Self {
+    pub(super) fn new(methods: &[&Method]) -> Self {
         let settings = SchemaSettings::draft2020_12().for_serialize();
         let mut generator = settings.with(|settings| settings.definitions_path = COMPONENTS.into()).into_generator();
         let notifications: [(_, Describe); 3] = [
@@ -52,12 +42,9 @@ impl Schemas {
             (Topic::Finality.names().0, SchemaGenerator::subschema_for::<api::FinalityWithReceipt>),
             (Topic::Address.names().0, SchemaGenerator::subschema_for::<api::AddressNews>),
         ];
-        let results = methods.iter().map(|(name, details)| (*name, details.schema));
+        let results = methods.iter().map(|method| (method.name, method.schema));
         let mut named: BTreeMap<_, Value> =
             results.chain(notifications).map(|(name, describe)| (name, describe(&mut generator).into())).collect();
-        for describe in INCLUDED {
-            describe(&mut generator);
-        }
         let mut components = generator.take_definitions(false);
         for schema in
             named.values_mut().chain(components.values_mut()).filter_map(|value| <&mut Schema>::try_from(value).ok())
@@ -66,7 +53,7 @@ impl Schemas {
             RecursiveTransform(complete_fields).transform(schema);
         }
         let mut schemas = Self { named, components };
-        for &(method, _) in methods.iter().filter(|(_, details)| details.about_money) {
+        for method in methods.iter().filter(|method| method.about_money).map(|method| method.name) {
             if let Some(mut result) = schemas.named.remove(method) {
                 schemas.declare_current(&mut result);
                 schemas.named.insert(method, result);

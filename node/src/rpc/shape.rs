@@ -45,7 +45,7 @@ fn with_short_list(transaction: &Transaction) -> Transaction {
 }
 
 /// Returns a block whose transactions have the short list. Its hash does not cover signatures.
-pub fn with_short_lists(committed: &CommittedBlock) -> CommittedBlock {
+pub(crate) fn with_short_lists(committed: &CommittedBlock) -> CommittedBlock {
     let mut short = committed.clone();
     short.block.transactions = committed.block.transactions.iter().map(with_short_list).collect();
     short
@@ -88,7 +88,7 @@ pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase:
 }
 
 /// Replaces the bytes of a converted transaction by those with the entries of its groups.
-pub fn with_entries(shaped: api::Transaction, transaction: &Transaction) -> api::Transaction {
+pub(crate) fn with_entries(shaped: api::Transaction, transaction: &Transaction) -> api::Transaction {
     api::Transaction { hex: hex_of(transaction), ..shaped }
 }
 

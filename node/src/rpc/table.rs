@@ -4,7 +4,7 @@ pub use super::method::{Access, Answer, Handler, Method, Param, optional, requir
 
 use super::context::Context;
 use super::method::Args;
-use super::methods::define::{Details, cost, methods};
+use super::methods::define::{cost, methods};
 use super::methods::{
     activity, addresses, chain, consensus, finality, headers, network, operator, outputs, pool, receipts,
     subscriptions, transactions,
@@ -17,30 +17,22 @@ use std::fmt::Write as _;
 use std::sync::LazyLock;
 use timecoin_api::OpenRpc;
 
-/// Defines the table from the modules of the subjects.
-macro_rules! subjects {
-    ($(($subject:literal, $module:ident)),* $(,)?) => {
-        /// The methods by subject, in the order in which they are listed.
-        pub const SUBJECTS: &[(&str, &[Method])] = &[$(($subject, $module::METHODS)),*];
-        const ALL_DETAILS: &[&[Details]] = &[$($module::DETAILS),*];
-    };
-}
-
-subjects![
-    ("Chain", chain),
-    ("Transactions", transactions),
-    ("Finality", finality),
-    ("Receipts", receipts),
-    ("Headers and validators", headers),
-    ("Outputs", outputs),
-    ("Addresses", addresses),
-    ("Many addresses", activity),
-    ("Pool", pool),
-    ("Network", network),
-    ("Operator", operator),
-    ("Consensus", consensus),
-    ("Subscriptions", subscriptions),
-    ("Control", self),
+/// The methods by subject, in the order in which they are listed.
+pub(crate) const SUBJECTS: &[(&str, &[Method])] = &[
+    ("Chain", chain::METHODS),
+    ("Transactions", transactions::METHODS),
+    ("Finality", finality::METHODS),
+    ("Receipts", receipts::METHODS),
+    ("Headers and validators", headers::METHODS),
+    ("Outputs", outputs::METHODS),
+    ("Addresses", addresses::METHODS),
+    ("Many addresses", activity::METHODS),
+    ("Pool", pool::METHODS),
+    ("Network", network::METHODS),
+    ("Operator", operator::METHODS),
+    ("Consensus", consensus::METHODS),
+    ("Subscriptions", subscriptions::METHODS),
+    ("Control", METHODS),
 ];
 
 methods![
@@ -96,22 +88,11 @@ methods![
 ];
 
 /// The schemas of all results and notifications.
-pub(super) static SCHEMAS: LazyLock<Schemas> =
-    LazyLock::new(|| Schemas::new(&Vec::from_iter(entries().map(|(method, details)| (method.name, details)))));
+pub(super) static SCHEMAS: LazyLock<Schemas> = LazyLock::new(|| Schemas::new(&Vec::from_iter(methods())));
 
 /// Returns all methods.
 pub fn methods() -> impl Iterator<Item = &'static Method> {
     SUBJECTS.iter().flat_map(|(_, methods)| methods.iter())
-}
-
-/// Returns all methods with their details.
-pub(super) fn entries() -> impl Iterator<Item = (&'static Method, &'static Details)> {
-    methods().zip(ALL_DETAILS.iter().copied().flatten())
-}
-
-/// Returns a method's base cost on the public endpoint, if it is offered there.
-fn public_cost(name: &str) -> Option<u32> {
-    entries().find(|(method, _)| method.name == name)?.1.public
 }
 
 /// Returns the method of this name.
@@ -122,7 +103,7 @@ pub fn method(name: &str) -> Option<&'static Method> {
 
 /// Returns the methods of each subject: all, or those of the public endpoint.
 fn offered(is_public: bool) -> impl Iterator<Item = (&'static str, Vec<&'static Method>)> {
-    let is_offered = move |method: &&Method| !is_public || public_cost(method.name).is_some();
+    let is_offered = move |method: &&Method| !is_public || method.public.is_some();
     SUBJECTS.iter().map(move |(subject, methods)| (*subject, methods.iter().filter(is_offered).collect()))
 }
 
@@ -214,7 +195,7 @@ impl Method {
             "errors": errors,
             "x-example-params": example,
             "x-unsafe": self.access == Access::Unsafe,
-            "x-public-cost": public_cost(self.name),
+            "x-public-cost": self.public,
             "tags": [{"name": subject}],
         });
         if let (Handler::Subscription { notification, unsubscribe, .. }, Some(fields)) =
@@ -289,8 +270,8 @@ mod tests {
 
     #[test]
     fn no_method_that_changes_the_node_is_public() {
-        for (method, details) in entries().filter(|(method, _)| !matches!(method.access, Access::Read | Access::Send)) {
-            assert_eq!(details.public, None, "{}", method.name);
+        for method in methods().filter(|method| !matches!(method.access, Access::Read | Access::Send)) {
+            assert_eq!(method.public, None, "{}", method.name);
         }
     }
 

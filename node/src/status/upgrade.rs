@@ -10,8 +10,6 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Weight;
 
-/// The released target of this module's log lines.
-const LOG_TARGET: &str = "timecoin_node::upgrade";
 /// Maximum number of validators that a warning names.
 const NAMES_MAX: usize = 5;
 
@@ -22,7 +20,7 @@ pub(crate) fn refresh(view: &View, date_ms: u64) {
     if let Some(upgrade) = &mut upgrade {
         match before.filter(|before| (before.set, before.known) == (upgrade.set, upgrade.known)) {
             Some(before) => upgrade.since_ms = before.since_ms,
-            None => warning(upgrade).into_iter().for_each(|text| tracing::warn!(target: LOG_TARGET, "{text}")),
+            None => warning(upgrade).into_iter().for_each(|text| tracing::warn!("{text}")),
         }
     }
     view.upgrade.store(upgrade.map(Arc::new));
@@ -61,7 +59,9 @@ pub(crate) fn warning(upgrade: &Upgrade) -> Option<String> {
     let Upgrade { set, known: false, ready, .. } = upgrade else { return None };
     let percent = u128::from(upgrade.ready_weight.0) * 100 / u128::from(upgrade.total_weight.0.max(1));
     let mut names: Vec<String> = ready.iter().take(NAMES_MAX).map(|key| format!("{:.12}", key.to_string())).collect();
-    names.extend((ready.len() > NAMES_MAX).then(|| format!("{} more", ready.len() - NAMES_MAX)));
+    if ready.len() > NAMES_MAX {
+        names.push(format!("{} more", ready.len() - NAMES_MAX));
+    }
     let remedy = match RuleSet::new(*set) {
         Some(_) => "Remove consensus.rules_max if it is set, or install the program that they run,".to_owned(),
         None => format!("Install a newer program, with rule set {set},"),

@@ -15,7 +15,7 @@ use timecoin_protocol::trust::SignedHeader;
 use timecoin_protocol::validator::Height;
 
 /// Stores the `copies` of damaged blocks, up to the first wrong one. Returns their number.
-pub fn with_copies(
+pub(crate) fn with_copies(
     published: &Published,
     blocks: &BlockStore,
     genesis: &Genesis,
@@ -45,7 +45,7 @@ pub fn with_copies(
 }
 
 /// Takes a block off the list if the stored one is right, as after a passing error of the disk.
-pub fn recheck(published: &Published, blocks: &BlockStore, genesis: &Genesis, height: Height) -> bool {
+pub(crate) fn recheck(published: &Published, blocks: &BlockStore, genesis: &Genesis, height: Height) -> bool {
     let stored = blocks.files().read(height).ok().flatten().filter(|block| block.block.header.height == height);
     let is_right = |block| is_of_chain(&published.overlay(), blocks, genesis, &block).unwrap_or(false);
     let is_intact = stored.is_some_and(is_right);

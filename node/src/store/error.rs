@@ -12,13 +12,6 @@ use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::GenesisError;
 use timecoin_protocol::validator::Height;
 
-/// The operation in the error about a damaged block.
-const READ_BLOCK: &str = "read a block from";
-/// The operation in the error about files that a running node has lost.
-const RUN_ON: &str = "run on with";
-/// The operation in the refusal of a stale vote history.
-const USE_HISTORY: &str = "use the vote history";
-
 /// A storage error.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -196,6 +189,34 @@ pub enum StoreError {
         /// The OS error.
         source: std::io::Error,
     },
+    /// One block is damaged (D-27).
+    #[error("cannot read a block from {}: block {height} is damaged ({cause}){advice}", path.display())]
+    DamagedBlock {
+        /// The name of its file in the data directory.
+        path: PathBuf,
+        /// The block.
+        height: Height,
+        /// The fault.
+        cause: String,
+        /// The end of the message, once [all damaged blocks](Self::among) are known.
+        advice: String,
+    },
+    /// Files were deleted or overwritten under a running node (D-32).
+    #[error("cannot run on with {}: {text}", dir.display())]
+    Lost {
+        /// The data directory.
+        dir: PathBuf,
+        /// The mishap, what was saved, and the remedy.
+        text: String,
+    },
+    /// The vote history is an old copy (D-33).
+    #[error("cannot use the vote history {}: {text}", path.display())]
+    Stale {
+        /// The vote history.
+        path: PathBuf,
+        /// The proof, and the remedy.
+        text: String,
+    },
     /// A database error, usually from a failing or full disk.
     #[error("{file} failed: {source}{}", database_advice(source))]
     Database {
@@ -254,7 +275,7 @@ impl StoreError {
             | Self::NoData { .. }
             | Self::OtherGenesis { .. }
             | Self::OtherVersion { .. }
-            | Self::Io { what: USE_HISTORY, .. }
+            | Self::Stale { .. }
             | Self::Genesis(_) => Exit::Usage,
             Self::Ledger(error) => error.exit(),
             _ => Exit::Database,
@@ -268,36 +289,19 @@ impl StoreError {
 
     /// Returns the error about one block of the file with this `name` in the data directory.
     pub(super) fn damaged_block(name: impl Into<PathBuf>, height: Height, cause: impl fmt::Display) -> Self {
-        let text = format!("block {height} is damaged ({cause})");
-        Self::Io { what: READ_BLOCK, path: name.into(), source: io::Error::new(ErrorKind::InvalidData, text) }
-    }
-
-    /// Returns the error about files that were deleted or overwritten under a running node (D-32).
-    pub(super) fn lost(path: impl Into<PathBuf>, text: String) -> Self {
-        Self::Io { what: RUN_ON, path: path.into(), source: io::Error::other(text) }
-    }
-
-    /// Returns the refusal of a stale vote history (D-33).
-    pub(super) fn stale(path: impl Into<PathBuf>, text: String) -> Self {
-        Self::Io { what: USE_HISTORY, path: path.into(), source: io::Error::other(text) }
-    }
-
-    /// Returns whether this error comes from [`lost`](Self::lost).
-    pub(crate) fn is_loss(&self) -> bool {
-        matches!(self, Self::Io { what: RUN_ON, .. })
+        Self::DamagedBlock { path: name.into(), height, cause: cause.to_string(), advice: String::new() }
     }
 
     /// Returns the fault of one damaged block as that of `all`, with the remedy. Blocks that are
     /// listed for the node to fetch need no repair.
     pub(super) fn among(self, all: &Heights, is_listed: bool) -> Self {
-        let Self::Io { what, path, source } = self else { return self };
+        let Self::DamagedBlock { path, height, cause, .. } = self else { return self };
         let others = if all.len() > 1 { format!("; in all, {all} are damaged") } else { String::new() };
         let advice = match is_listed {
             true => "start the node: it asks its peers for a copy, for which old blocks need an archive peer",
             false => StoreFile::Blocks.advice(),
         };
-        let text = format!("{source}{others}; {advice}");
-        Self::Io { what, path, source: io::Error::new(source.kind(), text) }
+        Self::DamagedBlock { path, height, cause, advice: format!("{others}; {advice}") }
     }
 
     /// Returns whether this is damage that a repair of the blocks fixes (D-27).
@@ -309,7 +313,7 @@ impl StoreError {
     pub(crate) fn damaged(&self) -> Option<StoreFile> {
         match self {
             Self::Corrupt { file, .. } => Some(*file),
-            Self::Io { what: READ_BLOCK, .. } => Some(StoreFile::Blocks),
+            Self::DamagedBlock { .. } => Some(StoreFile::Blocks),
             // We cannot read a format that is too old, so treat that file as damaged: a repair rebuilds it or syncs
             // again. A format that is too new only needs a newer program, so no repair should replace that file.
             Self::OtherVersion { file, found, supported } if found < supported => Some(*file),

@@ -113,5 +113,3 @@ pub use snapshots::trust::Trust;
 pub(crate) use sorter::{Sorted, Sorter};
 pub(crate) use staleness::{Candidate, Stale, staleness};
 pub(crate) use watched_files::WatchedFiles;
-#[doc(no_inline)]
-pub use {Maintenance as Upkeep, MaintenanceReport as UpkeepReport};

@@ -8,12 +8,14 @@ use super::ledger::headers;
 use super::ledger::published::Published;
 use super::ledger::sweep::sweep;
 use super::ledger::tables::{META_EARLIER, META_PATH};
-use crate::bounds::PRUNED_BLOCKS;
 use std::sync::atomic::{AtomicBool, Ordering};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::Height;
+
+/// Maximum number of blocks pruned in one batch. New blocks cannot be written meanwhile.
+const PRUNED_BLOCKS: usize = 256;
 
 /// Prunes the blocks below `first` in small batches, to avoid stalling consensus or readers. Safe
 /// to interrupt: leftover blocks stay hidden and are removed next time.

@@ -185,7 +185,7 @@ impl ChainReader {
 
     /// Returns the first damage that a read of the ledger has found (D-25).
     #[must_use]
-    pub fn ledger_damage(&self) -> Option<StoreError> {
+    pub(crate) fn ledger_damage(&self) -> Option<StoreError> {
         self.published.damage()
     }
 
@@ -214,7 +214,7 @@ impl ChainReader {
     ///
     /// # Errors
     /// Storage failed.
-    pub fn began_with(&self) -> Result<Height, StoreError> {
+    pub(crate) fn began_with(&self) -> Result<Height, StoreError> {
         Ok(self.ledger().base().begin())
     }
 

@@ -116,7 +116,9 @@ fn save(chain: &ChainReader, dir: &Path, files: &mut BTreeMap<PathBuf, Held>) ->
             }
         }
     }
-    saved.extend((!blocks.is_empty()).then(|| blocks.to_string()));
+    if !blocks.is_empty() {
+        saved.push(blocks.to_string());
+    }
     let saved = if saved.is_empty() { "nothing".to_owned() } else { saved.join(", ") };
     let failure = results.into_iter().find_map(Result::err);
     let failure = failure.map(|error| format!(" (saving more has failed: {})", crate::failure::root_cause(&error)));

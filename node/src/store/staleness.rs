@@ -182,7 +182,7 @@ impl Stale {
     pub(crate) fn refusal(self, file: &Path) -> StoreError {
         match self {
             Self::InUse(path) => StoreError::HistoryInUse { path },
-            stale => StoreError::stale(file, stale.to_string()),
+            stale => StoreError::Stale { path: file.to_owned(), text: stale.to_string() },
         }
     }
 }

@@ -146,7 +146,8 @@ impl WatchedFiles {
             files.is_lost.store(true, Ordering::Relaxed);
             files.show([state.to_owned()]);
         };
-        Err(StoreError::lost(dir, rescued::save_all(chain, dir, journal, &mut held, &mishap, tell, is_hurried)))
+        let text = rescued::save_all(chain, dir, journal, &mut held, &mishap, tell, is_hurried);
+        Err(StoreError::Lost { dir: dir.to_owned(), text })
     }
 
     fn show(&self, warnings: impl IntoIterator<Item = String>) {

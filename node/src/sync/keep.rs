@@ -19,14 +19,10 @@ const ON_DEMAND_PAUSE: Duration = Duration::from_secs(10);
 /// Writes each snapshot when it is due, and prunes blocks older than `keep_epochs` epochs then and at
 /// the start. Indexes the memos of old blocks at the same times. A node that lacks old blocks and has no
 /// snapshot also writes one when a peer asks. Runs until stopped.
-pub async fn keep(view: Arc<View>, keep_epochs: Option<u64>, stop: CancellationToken) {
-    keep_within(view, keep_epochs.map(Retention::Epochs), stop).await;
-}
-
-/// Like [`keep`], with any limit on old blocks. Also prunes when the disk monitor asks for space.
-pub(crate) async fn keep_within(view: Arc<View>, retention: Option<Retention>, stop: CancellationToken) {
+/// Also prunes when the disk monitor asks for space.
+pub async fn keep(view: Arc<View>, retention: Option<Retention>, stop: CancellationToken) {
     let mut subscription = view.subscribe_blocks();
-    let prune = move |view: &View| match retention.map(|limit| view.snapshots.prune_within(limit, view.chain.dir())) {
+    let prune = move |view: &View| match retention.map(|limit| view.snapshots.prune(limit, view.chain.dir())) {
         Some(Ok(())) => tracing::debug!(first = %view.chain.first_block(), "old blocks were removed"),
         // The node is shutting down, which aborts all writes, so this error deserves no warning.
         Some(Err(_)) if view.snapshots.stopped.load(Ordering::Relaxed) => {}

@@ -54,8 +54,6 @@ mod requests;
 mod trend;
 
 pub use crate::status::sync_state::SyncState;
-#[doc(no_inline)]
-pub use PeerHeights as Level;
 pub(crate) use peer_heights::Lag;
 pub use peer_heights::PeerHeights;
 pub use requests::SnapshotRequests;

@@ -157,14 +157,8 @@ impl PeerHeights {
     /// Without any claims, only a validator that is a quorum by itself (`alone`) is in sync: no block is decided
     /// without it.
     #[must_use]
-    pub fn is_caught_up(&self, own: Height, alone: bool) -> bool {
+    pub(crate) fn is_caught_up(&self, own: Height, alone: bool) -> bool {
         self.height().map_or(alone, |peers| own.next() >= peers)
-    }
-
-    /// Former name of [`is_caught_up`](Self::is_caught_up).
-    #[must_use]
-    pub fn is_level(&self, own: Height, alone: bool) -> bool {
-        self.is_caught_up(own, alone)
     }
 }
 

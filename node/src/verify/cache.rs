@@ -1,10 +1,12 @@
 //! A cache of valid signatures, shared by gossip, responses and block sync so that each is verified
 //! only once.
 
-use crate::bounds::SIGNATURES_CACHED_MAX;
 use dashmap::DashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_protocol::keys::{SignatureCache, SignatureCheck};
+
+/// Number of valid signatures in each of two cache generations, about 8 MB in all.
+const SIGNATURES_CACHED_MAX: usize = 25_000;
 
 type Generation = DashSet<SignatureCheck, hashbrown::DefaultHashBuilder>;
 

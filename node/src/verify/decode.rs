@@ -1,6 +1,5 @@
 //! Decodes messages and checks their limits, but not their signatures (`SPEC.md` W-2, N-2).
 
-use crate::bounds::ANNOUNCEMENT_BYTES_MAX;
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::bounds::{
     EVIDENCE_BYTES_MAX, GOSSIP_BYTES_MAX, GOSSIP_TRANSACTIONS_MAX, SEAL_TXIDS_MAX, TRANSACTION_BYTES_MAX,
@@ -12,6 +11,8 @@ use timecoin_protocol::wire::{Announcement, Topic, TransactionBatch, Vote, VoteB
 
 /// Largest encoded vote, in bytes: a full seal with its header.
 const VOTE_BYTES_MAX: usize = SEAL_TXIDS_MAX * 32 + 256;
+/// Largest encoded announcement, in bytes.
+const ANNOUNCEMENT_BYTES_MAX: usize = 2 * 1024;
 
 const _: () = assert!(VOTES_PER_BATCH_MAX <= SEAL_TXIDS_MAX && EVIDENCE_BYTES_MAX < VOTE_BYTES_MAX);
 const _: () = assert!(VOTES_BUNDLE_BYTES_TARGET + VOTE_BYTES_MAX + 16 <= GOSSIP_BYTES_MAX, "a bundle fits a message");

@@ -50,13 +50,8 @@ mod decode;
 mod proposals;
 
 pub use batch::VerifierOutputs;
-#[doc(hidden)]
-pub use {DriverInput as Checked, SourcePeer as From};
 
-use crate::bounds::{
-    VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX, VERIFY_TAKE_BYTES_MAX, VERIFY_TAKE_MAX, VERIFY_THREADS_MAX,
-    VERIFY_URGENT_BYTES_MAX, VERIFY_URGENT_MAX,
-};
+use crate::bounds::{VERIFY_BULK_BYTES_MAX, VERIFY_BULK_MAX};
 use crate::failure::Failure;
 use crate::network::{GossipId, Permit, RequestKind};
 use crate::view::{Question, SubmitError};
@@ -76,6 +71,19 @@ const VERIFY_BATCH_TARGET: usize = 32;
 /// Time for which a verifier waits for more payments of callers. The driver needs longer for its backlog of
 /// small messages.
 const VERIFY_BATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
+/// Maximum number of consensus messages (votes, proposals, responses) queued for verification.
+/// Beyond this, gossip is ignored and requests fail.
+const VERIFY_URGENT_MAX: usize = 4_096;
+/// Maximum size of the consensus messages queued for verification, in bytes. One message always
+/// fits.
+const VERIFY_URGENT_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// Maximum number of consensus messages verified in one batch.
+const VERIFY_TAKE_MAX: usize = 64;
+/// Maximum size of one verification batch, in bytes: about 2,600 vote signatures. One message
+/// always fits.
+const VERIFY_TAKE_BYTES_MAX: usize = 256 * 1024;
+/// Maximum number of general verifier threads. One more thread handles only consensus messages.
+const VERIFY_THREADS_MAX: usize = 8;
 
 /// A peer's network id and engine tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,6 @@
 //! Deduplicates votes and proposals (`SPEC.md` N-13, N-36). Only the first copy goes to the engine
 //! and is forwarded.
 
-use crate::bounds::{VOTES_SEEN_MAX, VOTES_SEEN_MS};
 use crate::mutex::lock;
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -10,6 +9,11 @@ use timecoin_protocol::hash::{Domain, DomainHasher};
 
 /// Length of a vote id in bytes, the same as a message id (N-12).
 const NAME_BYTES: usize = 20;
+/// Number of votes and proposals in each of two generations, at 20 bytes each, 42 MB in all. A full
+/// generation ends early. A thousand validators at the maximum rate (F-6) send 600,000 in 30 s.
+const VOTES_SEEN_MAX: usize = 1_048_576;
+/// Minimum time a vote or proposal is remembered, in milliseconds. The maximum is twice that.
+const VOTES_SEEN_MS: u64 = 30_000;
 
 /// Identifies a vote by a hash that includes its signature, so a forgery cannot shadow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -56,8 +56,6 @@ mod tip;
 mod weights;
 mod work;
 
-#[doc(no_inline)]
-pub use ViewEvent as News;
 pub(crate) use backlog::CallerGroup;
 pub(crate) use calls::DriverHandle;
 pub use calls::{Call, Question, SubmitError};
@@ -331,7 +329,7 @@ impl View {
 
     /// Returns whether this node is so far behind that a newer snapshot must exist.
     #[must_use]
-    pub fn is_far_behind(&self) -> bool {
+    pub(crate) fn is_far_behind(&self) -> bool {
         self.is_far_below(self.state.load().height, Height(self.peers_height.load(Ordering::Relaxed)))
     }
 

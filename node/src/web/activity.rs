@@ -19,9 +19,9 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 /// Length of a span of the plot, in microseconds.
-pub const SPAN_MICROS: u64 = 5_000_000;
+pub(crate) const SPAN_MICROS: u64 = 5_000_000;
 /// Number of spans in the plot, covering five minutes.
-pub const SPANS: usize = 60;
+pub(crate) const SPANS: usize = 60;
 
 /// A recent final payment.
 #[derive(Clone, Debug)]
@@ -129,7 +129,7 @@ impl Activity {
     }
 
     /// Returns the sequence number of the last payment to `owner`, or 0 if none is remembered.
-    pub fn last_to(&self, owner: &Owner) -> u64 {
+    pub(crate) fn last_to(&self, owner: &Owner) -> u64 {
         let memory = lock(&self.memory);
         let pays = |payment: &&FinalPayment| {
             let outputs = payment.transaction.iter().flat_map(|transaction| &transaction.body.outputs);

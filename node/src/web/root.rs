@@ -20,7 +20,7 @@ impl Root {
     }
 
     /// Returns a redirect to `page`, a path without a leading slash.
-    pub fn redirect(self, page: &str) -> Response {
+    pub(crate) fn redirect(self, page: &str) -> Response {
         Redirect::to(&format!("{self}{page}")).into_response()
     }
 }

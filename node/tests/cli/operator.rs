@@ -51,7 +51,9 @@ fn the_filter_of_a_text_or_json_log_changes_while_the_node_runs() {
         until("a line for each change", || count(CHANGE_LINE) == 3);
         let log = network.log("node-1");
         // Log filters name this target.
-        assert!(log.lines().any(|line| line.contains("timecoin_node::log_filter") && line.contains(CHANGE_LINE)));
+        assert!(
+            log.lines().any(|line| line.contains("timecoin_node::config::log_filter") && line.contains(CHANGE_LINE))
+        );
         let while_quiet = log.split(CHANGE_LINE).nth(2).unwrap();
         assert!(while_quiet.matches(DEBUG_LINE).count() <= 1, "one may race with the change: {while_quiet}");
         node.stop("-TERM");

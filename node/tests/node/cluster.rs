@@ -73,7 +73,7 @@ impl Cluster {
     /// Starts a cluster with the given epoch length and block interval.
     pub async fn start_with_pace(validators: usize, epoch_blocks: u64, block_interval_ms: u64) -> Self {
         await_room_for_cluster();
-        timecoin_node::open_files::allow_many(); // as `timed` does; a Mac begins with 256
+        timecoin_node::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
         let user = SecretKey::from_seed(&[200; 32]);
         let mut cluster = Self {
             genesis: Arc::new(genesis(validators, &user, epoch_blocks, block_interval_ms)),

@@ -11,7 +11,7 @@ use timecoin_node::clock::Clock;
 use timecoin_node::driver::consensus::{Consensus, TurnError};
 use timecoin_node::driver::effects::{Callers, EffectHandler};
 use timecoin_node::driver::tags::{PeerTags, Waiting};
-use timecoin_node::driver::{self, Driver, DriverError, Outbox, Readers, Rebroadcast};
+use timecoin_node::driver::{self, Driver, DriverError, Outbox, Rebroadcast, ViewWriter};
 use timecoin_node::masternodes::Directory;
 use timecoin_node::network::{Command, InboundId};
 use timecoin_node::store::{Disks, Opened, Store};
@@ -63,7 +63,7 @@ impl Solo {
         let journal = Disk::default();
         let disks = Disks { journal: journal.clone(), blocks: Disk::default(), ledger: Disk::default() };
         let Opened { journal: file, ledger, reader, state, last_commit, records, past: _ } =
-            Store::open_on(disks, &genesis).unwrap();
+            Store::open_on(disks, None, &genesis, None).unwrap();
         let config = Config {
             genesis: Arc::clone(&genesis),
             key: Some(key.clone()),
@@ -92,7 +92,7 @@ impl Solo {
             commands: command_sender,
             peers: Arc::new(PeerTags::default()),
             directory: Arc::new(Directory::new(Arc::clone(&view))),
-            readers: Readers::new(Arc::clone(&view)),
+            readers: ViewWriter::new(Arc::clone(&view)),
             view: Arc::clone(&view),
             votes,
             callers: Callers::default(),
@@ -253,7 +253,7 @@ fn next(subscription: &mut broadcast::Receiver<ViewEvent>) -> ViewEvent {
 #[test]
 fn the_expiry_of_a_late_copy_does_not_replace_the_first_reason() {
     let fixture = crate::support::fixture();
-    let (mut readers, mut subscription) = (Readers::new(Arc::clone(&fixture.view)), fixture.view.subscribe());
+    let (mut readers, mut subscription) = (ViewWriter::new(Arc::clone(&fixture.view)), fixture.view.subscribe());
     let (rejected, unseen) = (Txid([1; 32]), Txid([2; 32]));
     for (txid, reason) in
         [(rejected, RejectReason::Evicted), (rejected, RejectReason::Expired), (unseen, RejectReason::Expired)]

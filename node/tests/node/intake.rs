@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Instant;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_node::bounds::{LONE_BYTES_MAX, VOTER_REQUESTS_PER_SECOND_MAX};
-use timecoin_node::driver::Listeners;
+use timecoin_node::driver::RecoveryQuota;
 use timecoin_node::driver::blocks::BlockServer;
 use timecoin_node::driver::intake::Intake;
-use timecoin_node::driver::snapshots::SnapshotRequests;
 use timecoin_node::driver::tags::{PeerTags, Waiting, outbound};
 use timecoin_node::masternodes::Directory;
 use timecoin_node::network::{Command, Event, GossipId, InboundId, RequestFailure, RequestKind};
+use timecoin_node::sync::SnapshotRequests;
 use timecoin_node::verify::lanes::{Lanes, Limits, Portion, Taken};
 use timecoin_node::verify::{DriverInput, Job};
 use timecoin_protocol::bitmap::Bitmap;
@@ -54,7 +54,7 @@ fn desk(items: usize) -> Desk {
         directory: Arc::new(Directory::new(Arc::clone(&view))),
         blocks: BlockServer::new(Arc::clone(&view), command_sender.clone(), TaskTracker::new()),
         snapshots: Arc::new(SnapshotRequests::new(command_sender)),
-        listeners: Listeners::default(),
+        listeners: RecoveryQuota::default(),
         arrivals: arrival_sender,
         view,
     };

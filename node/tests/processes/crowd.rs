@@ -25,7 +25,7 @@ struct LightPeers {
 
 impl LightPeers {
     fn start(network: &NetworkDirectory, validator: &Node, count: usize, is_public: bool) -> Self {
-        timecoin_node::open_files::allow_many();
+        timecoin_node::platform::allow_many_files();
         let runtime = Runtime::new().unwrap();
         let genesis = read_genesis(&network.path("genesis.toml")).unwrap().hash();
         let id: PeerId = validator.ready["peer_id"].as_str().unwrap().parse().unwrap();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use timecoin_harness::http::post_with;
 use timecoin_harness::within;
 use timecoin_node::config::PublicRpcConfig;
-use timecoin_node::driver::Readers;
+use timecoin_node::driver::ViewWriter;
 use timecoin_node::rpc::{Calls, serve_public};
 use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;
@@ -38,7 +38,7 @@ async fn a_full_node_refuses_new_payments_and_their_children_but_takes_known_and
     let batch = [&new, &child, &known, &dearer].map(|payment| hex::encode(encode(payment)));
     node.admit(&known, Status::Pending);
     let server = node.serve().await;
-    let mut readers = Readers::new(Arc::clone(&node.view));
+    let mut readers = ViewWriter::new(Arc::clone(&node.view));
     tokio::spawn(async move {
         while let Some(Call::Submit(payment, reply)) = node.calls.recv().await {
             reply.send(Ok(admitted(&payment, payment.txid()))).unwrap();
@@ -73,7 +73,7 @@ async fn a_flood_of_forged_payments_at_the_public_endpoint_leaves_the_operator_a
     let proxies = vec!["127.0.0.1/32".parse().unwrap()];
     let options = PublicRpcConfig { listen: "127.0.0.1:0".parse().unwrap(), proxies, points_per_second: 1_000_000 };
     let public = serve_public(options, Arc::clone(&node.view), Calls::default(), node.stop.clone()).await.unwrap();
-    let mut readers = Readers::new(Arc::clone(&node.view));
+    let mut readers = ViewWriter::new(Arc::clone(&node.view));
     let honest_txid = honest.txid();
     tokio::spawn(async move {
         let mut unchecked = Vec::new();

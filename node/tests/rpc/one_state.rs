@@ -3,7 +3,7 @@
 use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, Reachable, address, call, key};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use timecoin_node::driver::Readers;
+use timecoin_node::driver::ViewWriter;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Admitted, Event, Path, Status, Time};
 use timecoin_protocol::transaction::{OutPoint, Transaction};
@@ -67,7 +67,7 @@ async fn a_block_in_the_ledger_shows_in_no_answer_before_it_is_announced_p_9() {
 async fn a_payment_is_shown_as_final_only_after_its_ancestors_p_9() {
     let node = Node::new();
     let server = node.serve().await;
-    let mut readers = Readers::new(Arc::clone(&node.view));
+    let mut readers = ViewWriter::new(Arc::clone(&node.view));
     let payments = chained(&node);
     for payment in &payments {
         let admitted = Admitted { txid: payment.txid(), fee: Amount(FEE_UNITS), bytes: 200, conflict: None };

@@ -7,6 +7,7 @@ use super::disk::{Backup, FileName};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
+use timecoin_node::config::Retention;
 use timecoin_node::store::{
     DirectoryLock, HistoryAt, KeptSnapshots, Maintenance, Store, StoreFile, Trust, import_snapshot,
 };
@@ -87,7 +88,8 @@ impl Workbench {
     /// Runs `timed db prune`, but keeps only the last whole epoch, since runs are short. Returns whether that
     /// removed any block.
     pub fn prune(&self) -> Done<bool> {
-        let removed = Maintenance::of(&self.data, Some(self.history.path.clone()))?.prune(&self.genesis, 1)?;
+        let removed =
+            Maintenance::of(&self.data, Some(self.history.path.clone()))?.prune(&self.genesis, Retention::Epochs(1))?;
         Ok(!removed.is_empty())
     }
 

@@ -70,10 +70,11 @@ impl Client {
         };
         for (answer, part) in answers.into_iter().zip(parts()) {
             let answer = answer.of_present_node()?;
-            let height = answer.field("height");
-            let funded: Vec<usize> = answer.field("funded").unwrap_or_default();
+            if answer.refusal().is_none() && answer.field::<u64>("height").is_none() {
+                return Err(RpcFailure::Outdated);
+            }
             let sum: BalanceSum = answer.parse()?;
-            survey.height = survey.height.min(height.ok_or(RpcFailure::Outdated)?);
+            survey.height = survey.height.min(sum.height.0);
             if sum.spendable.len() != part.len() || sum.used > part.len() {
                 return Err(RpcFailure::Answer { method, what: "an address" });
             }
@@ -84,7 +85,7 @@ impl Client {
             survey.balance = survey.balance.plus(sum.total);
             survey.known_from = survey.known_from.max(Some(sum.known_from.0));
             for (at, amount) in sum.spendable.iter().enumerate() {
-                survey.spendable.push(Some(amount.units()).filter(|units| *units > 0 || funded.contains(&at)));
+                survey.spendable.push(Some(amount.units()).filter(|units| *units > 0 || sum.funded.contains(&at)));
             }
         }
         Ok(survey)

@@ -2,7 +2,7 @@
 
 use super::{Client, RpcFailure};
 use serde_json::{Value, json};
-use timecoin_api::{ConsensusInfo, ListedMasternode, MasternodeStatus, NetworkInfo, Peer, SlashedStake};
+use timecoin_api::{ConsensusInfo, Masternode, MasternodeStatus, NetworkInfo, Peer, SlashedStake};
 use timecoin_protocol::keys::PublicKey;
 
 const VALIDATORS: &str = "masternodelist";
@@ -32,7 +32,7 @@ impl Client {
         Ok(listed.iter().filter_map(offender).collect())
     }
 
-    pub(crate) async fn validators(&self) -> Result<Vec<ListedMasternode>, RpcFailure> {
+    pub(crate) async fn validators(&self) -> Result<Vec<Masternode>, RpcFailure> {
         self.ask(VALIDATORS, json!([])).await
     }
 

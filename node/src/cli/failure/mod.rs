@@ -15,7 +15,6 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use timecoin_client::{Error as ClientError, RpcFailure};
 use timecoin_protocol::address::AddressError;
-use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::ReceiptError;
 
 /// The `url` of [`Failure::Unreachable`] if no bootstrap peer answers.
@@ -47,24 +46,7 @@ pub enum Failure {
     File(#[from] PrivateFileError),
     /// An error of the wallet library.
     #[error(transparent)]
-    Client(ClientError),
-    /// The transaction could not be built.
-    #[error(transparent)]
-    Build(#[from] BuildError),
-    /// An RPC call failed.
-    #[error(transparent)]
-    Rpc(#[from] RpcFailure),
-    /// A payment was probably sent, but was not seen to become final.
-    #[error(
-        "{txid} may still become final, so do not pay a second time: {reason}; \
-         `time-cli gettransactionfinality {txid}` shows its status"
-    )]
-    NotFinal {
-        /// The payment.
-        txid: Txid,
-        /// The node's answer, or why there was none.
-        reason: String,
-    },
+    Client(#[from] ClientError),
     /// Incorrect use of the command line.
     #[error(transparent)]
     Usage(#[from] Misuse),
@@ -88,14 +70,6 @@ pub enum Failure {
         what: &'static str,
         /// The timeout, in seconds.
         seconds: u64,
-    },
-    /// A payment that will never be final.
-    #[error("the payment {txid} was rejected: {reason}")]
-    Rejected {
-        /// The payment.
-        txid: String,
-        /// The reason for the rejection.
-        reason: String,
     },
     /// Tasks did not end in time.
     #[error("the node did not stop cleanly within {seconds} s; committed data is safe")]
@@ -147,21 +121,6 @@ pub enum Misuse {
     /// The recovery phrase differs from that of the existing network.
     #[error("--mnemonic differs from the recovery phrase of the network in {}; omit it", .0.display())]
     OtherPhrase(PathBuf),
-    /// The directory for `timed init` holds files. No longer returned.
-    #[error(
-        "{} is not empty, and holds no complete node or network; nothing was changed: choose a new directory, or delete \
-         this one if its keys are not needed",
-        .0.display()
-    )]
-    Incomplete(PathBuf),
-    /// The directory for `timed init` is a mount point. No longer returned.
-    #[error("{} cannot be replaced ({reason}); name a new directory in it: {}", directory.display(), directory.join("node").display())]
-    Irreplaceable {
-        /// The directory.
-        directory: PathBuf,
-        /// The OS error.
-        reason: String,
-    },
     /// The directory's node does not belong to the network of the given genesis file.
     #[error("{} holds a node of a different network; choose another directory, or follow \"A testnet is reset\" in RECOVERY.md", .0.display())]
     OtherGenesis(PathBuf),
@@ -230,19 +189,9 @@ pub enum Misuse {
     /// Any other usage error.
     #[error("{0}")]
     Other(&'static str),
-}
-
-impl From<ClientError> for Failure {
-    /// Keeps the variants that callers of [`account`](super::account) match on.
-    fn from(error: ClientError) -> Self {
-        match error {
-            ClientError::Build(error) => Self::Build(error),
-            ClientError::Rpc(error) => Self::Rpc(error),
-            ClientError::NotFinal { txid, reason, .. } => Self::NotFinal { txid, reason },
-            ClientError::Rejected { txid, reason } => Self::Rejected { txid: txid.to_string(), reason },
-            other => Self::Client(other),
-        }
-    }
+    /// Any other usage error, with names or figures.
+    #[error("{0}")]
+    Input(String),
 }
 
 macro_rules! client_errors {
@@ -254,12 +203,20 @@ macro_rules! client_errors {
         }
     )*};
 }
-client_errors!(AddressError, AmountError, KeystoreError, PhraseError, ReceiptError, RequestError);
+client_errors!(
+    AddressError,
+    AmountError,
+    BuildError,
+    KeystoreError,
+    PhraseError,
+    ReceiptError,
+    RequestError,
+    RpcFailure
+);
 
 impl Failure {
-    /// Returns a usage error that [`Misuse`] has no variant for, and cannot gain one.
     pub(super) const fn input(text: String) -> Self {
-        Self::Client(ClientError::Input(text))
+        Self::Usage(Misuse::Input(text))
     }
 
     /// Returns the exit code.
@@ -272,16 +229,10 @@ impl Failure {
             Self::Store(error) | Self::Snapshot(SnapshotError::Store(error)) => error.exit(),
             Self::Snapshot(_) => Exit::Usage,
             Self::File(_) => Exit::Usage,
-            Self::Rpc(error) => error.exit(),
             Self::Unreachable { .. } => Exit::Unreachable,
-            Self::Build(_)
-            | Self::Io { .. }
-            | Self::GenesisText(_)
-            | Self::Timeout { .. }
-            | Self::NotFinal { .. }
-            | Self::Rejected { .. }
-            | Self::Unclean { .. }
-            | Self::Runtime(_) => Exit::Runtime,
+            Self::Io { .. } | Self::GenesisText(_) | Self::Timeout { .. } | Self::Unclean { .. } | Self::Runtime(_) => {
+                Exit::Runtime
+            }
             Self::Stopped(reason) => reason.exit,
         }
     }
@@ -294,9 +245,7 @@ impl Failure {
                 Some(format!("another program uses this port: stop it, or choose another one with {}", knob(purpose)))
             }
             Self::Start(StartError::Listen { purpose, .. }) => Some(format!("change it with {}", knob(purpose))),
-            Self::Rpc(error) => error.hint(),
             Self::Client(error) => error.hint(),
-            Self::Build(error) => ClientError::Build(*error).hint(),
             Self::Unreachable { url, .. } if url != NETWORK => {
                 Some("is the node running, and are its metrics on?".to_owned())
             }

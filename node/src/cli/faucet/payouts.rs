@@ -44,7 +44,8 @@ impl Outcome {
 
 impl From<Failure> for Outcome {
     fn from(failure: Failure) -> Self {
-        Self::Failed { is_empty: matches!(failure, Failure::Build(BuildError::Coins(_))), reason: failure.to_string() }
+        let is_empty = matches!(failure, Failure::Client(timecoin_client::Error::Build(BuildError::Coins(_))));
+        Self::Failed { is_empty, reason: failure.to_string() }
     }
 }
 

@@ -212,7 +212,9 @@ fn repair(arguments: &Repair, output: Output) -> Result<Exit, Failure> {
         maintenance.verify(&genesis, false, &progress).faults
     } else {
         let repair = maintenance.repair_blocks(&genesis, &progress)?;
-        done.extend(repair.is_salvaged.then(|| "blocks.redb was rebuilt from its intact blocks".to_owned()));
+        if repair.is_salvaged {
+            done.push("blocks.redb was rebuilt from its intact blocks".to_owned());
+        }
         to_fetch = repair.to_fetch;
         repair.faults
     };
@@ -345,7 +347,7 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
         }
     };
     output.detail(&format!("removing the blocks from before {kept}"));
-    let removed = maintenance.prune_within(&genesis, retention).inspect_err(|error| {
+    let removed = maintenance.prune(&genesis, retention).inspect_err(|error| {
         let is_full = fullest_disk(&config.data_dir).is_some_and(|(free_bytes, _)| free_bytes < DISK_FREE_BYTES_MIN);
         if is_full && matches!(error, StoreError::Database { .. }) {
             output.note("the disk is full, and pruning needs a little room: free a few MB, and repeat the command");

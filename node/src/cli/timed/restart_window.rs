@@ -86,7 +86,7 @@ impl WaitToStop {
                     Ok(Some(Window::Closed(reason))) => note_change(&mut obstacle, reason, output),
                     Ok(None) => {}
                     // A node that was just restarted has no port and no cookie yet.
-                    Err(Failure::Rpc(failure)) => {
+                    Err(Failure::Client(timecoin_client::Error::Rpc(failure))) => {
                         (watch.first_fresh, watch.judged) = (None, None);
                         note_change(&mut obstacle, failure.to_string(), output);
                     }

@@ -30,7 +30,9 @@ fn sendings(pool: &DashMap<Txid, PoolEntry>, gains: impl Fn(u64) -> bool) -> Vec
     for second in 1..=300 {
         since += Duration::from_secs(u64::from(gains(second)));
         let due = stranded.due(Time(1).plus_ms(second * 1_000), since, pool);
-        sendings.extend((!due.is_empty()).then_some((second, due.len())));
+        if !due.is_empty() {
+            sendings.push((second, due.len()));
+        }
     }
     sendings
 }

@@ -15,7 +15,6 @@ use super::port::{Control, Port, Sink};
 use super::protocols::{BackgroundProtocolsEvent, Protocols, ProtocolsEvent};
 use super::requests::Requests;
 use super::{Command, Counters, Event, RequestKind, transport};
-use crate::bounds::{NETWORK_BURST_MAX, NETWORK_COMMANDS_MAX};
 use futures::stream::{BoxStream, unfold};
 use futures::{FutureExt, StreamExt};
 use libp2p::core::Endpoint;
@@ -39,6 +38,10 @@ use tokio::time::{Sleep, sleep_until};
 
 /// Interval of periodic maintenance other than dialling.
 const TICK: Duration = Duration::from_secs(1);
+/// Capacity of the swarm's command queue. If it is full, gossip is dropped and requests fail.
+const NETWORK_COMMANDS_MAX: usize = 8_192;
+/// Maximum number of commands or swarm events handled in a row before switching to the other kind.
+const NETWORK_BURST_MAX: usize = 64;
 
 /// An event of [`Behaviour`] for the owner of the swarm.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -266,7 +269,7 @@ impl Behaviour {
             BackgroundProtocolsEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 if manager.on_identified(peer_id, &info, now) {
                     circuits.on_identified(manager, peer_id, &info);
-                    gossip.on_identified(peer_id, &info.protocols);
+                    gossip.on_identified(peer_id);
                 }
             }
             BackgroundProtocolsEvent::RelayClient(event) => circuits.on_client_event(manager, &event, now),

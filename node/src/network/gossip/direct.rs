@@ -23,27 +23,21 @@ pub(super) fn is_direct(message: &[u8]) -> bool {
 /// The peers that get proposals and payments from their first sender.
 #[derive(Debug, Default)]
 pub(super) struct DirectPeers {
-    /// Peers that list the name of N-42.
-    listing: HashSet<PeerId>,
-    /// Peers that list the name of N-43.
-    paying: HashSet<PeerId>,
+    /// The peers that have identified as nodes of this network.
+    members: HashSet<PeerId>,
     /// Number of relays of each peer. A peer has relays while it misses a validator (N-36).
     relays: HashMap<PeerId, usize>,
 }
 
 impl DirectPeers {
     pub(super) fn add(&mut self, peer: PeerId) {
-        self.listing.insert(peer);
-    }
-
-    pub(super) fn add_paying(&mut self, peer: PeerId) {
-        self.paying.insert(peer);
+        self.members.insert(peer);
     }
 
     /// Returns whether a validator sends payments to a peer that is outside its mesh.
     pub(super) fn gets_payments(&self, peer: &PeerId, validators: &HashSet<PeerId>) -> bool {
-        let count = if validators.contains(peer) { validators.len() } else { self.paying.len() };
-        count <= RECIPIENTS_MAX && self.paying.contains(peer)
+        let count = if validators.contains(peer) { validators.len() } else { self.members.len() };
+        count <= RECIPIENTS_MAX && self.members.contains(peer)
     }
 
     /// Returns whether `from` has sent its payments to all `peers` too.
@@ -59,7 +53,7 @@ impl DirectPeers {
 
     /// Returns whether a peer sends payments directly.
     pub(super) fn sends_payments(&self, peer: &PeerId, validators: &HashSet<PeerId>) -> bool {
-        validators.contains(peer) && self.paying.contains(peer)
+        validators.contains(peer) && self.members.contains(peer)
     }
 
     fn has_relays(&self, peer: &PeerId) -> bool {
@@ -67,7 +61,7 @@ impl DirectPeers {
     }
 
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
-        self.listing.contains(peer)
+        self.members.contains(peer)
     }
 
     /// Notes that a peer has subscribed to a relay of any node, or has unsubscribed.
@@ -77,8 +71,7 @@ impl DirectPeers {
     }
 
     pub(super) fn forget(&mut self, peer: &PeerId) {
-        self.listing.remove(peer);
-        self.paying.remove(peer);
+        self.members.remove(peer);
         self.relays.remove(peer);
     }
 
@@ -97,25 +90,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_validator_or_mesh_peer_needs_forwarding_n_42() {
-        let (mut peers, new, old) = (DirectPeers::default(), PeerId::random(), PeerId::random());
-        peers.add(new);
-        assert!(peers.are_all_reached([new].iter(), [new].iter()));
-        assert!(!peers.are_all_reached([new, old].iter(), [new].iter()));
-        assert!(!peers.are_all_reached([new].iter(), [new, old].iter()));
+    fn an_unidentified_validator_or_mesh_peer_needs_forwarding_n_42() {
+        let (mut peers, known, unknown) = (DirectPeers::default(), PeerId::random(), PeerId::random());
+        peers.add(known);
+        assert!(peers.are_all_reached([known].iter(), [known].iter()));
+        assert!(!peers.are_all_reached([known, unknown].iter(), [known].iter()));
+        assert!(!peers.are_all_reached([known].iter(), [known, unknown].iter()));
     }
 
     #[test]
     fn payments_are_forwarded_unless_a_validator_has_sent_them_to_every_peer_n_43() {
-        let [validator, follower, distant, old] = [(); 4].map(|()| PeerId::random());
-        let (mut peers, validators) = (DirectPeers::default(), HashSet::from([validator, old]));
-        [validator, follower, distant].into_iter().for_each(|peer| peers.add_paying(peer));
+        let [validator, follower, distant, unknown] = [(); 4].map(|()| PeerId::random());
+        let (mut peers, validators) = (DirectPeers::default(), HashSet::from([validator, unknown]));
+        [validator, follower, distant].into_iter().for_each(|peer| peers.add(peer));
         peers.note_relay(distant, true);
         assert!(peers.have_payments(&validator, [validator, follower].iter(), &validators));
-        for (from, to) in [(follower, validator), (old, validator), (validator, old), (validator, distant)] {
+        for (from, to) in [(follower, validator), (unknown, validator), (validator, unknown), (validator, distant)] {
             assert!(!peers.have_payments(&from, [to].iter(), &validators));
         }
-        (0..RECIPIENTS_MAX).for_each(|_| peers.add_paying(PeerId::random()));
+        (0..RECIPIENTS_MAX).for_each(|_| peers.add(PeerId::random()));
         assert_eq!([validator, follower].map(|peer| peers.gets_payments(&peer, &validators)), [true, false]);
     }
 

@@ -23,13 +23,13 @@ pub use short_ids::ShortIds;
 pub(crate) use short_ids::lone_batch;
 
 use super::config::{NetworkConfig, SwarmHandles};
-use super::names::{DIRECT_PAYMENTS, DIRECT_PROPOSALS, SHORT_VOTES, is_relay_topic, topic_name};
+use super::names::{is_relay_topic, topic_name};
 use super::peers::{Action, PeerManager};
 use super::{Counters, Event, GossipId};
 use crate::mutex::lock;
 use direct::{DirectPeers, is_direct};
+use libp2p::PeerId;
 use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, PublishError, TopicHash};
-use libp2p::{PeerId, StreamProtocol};
 use relay::Relay;
 use setup::{publish_to, with_recipients};
 use std::time::Instant;
@@ -70,17 +70,10 @@ impl Gossip {
         }
     }
 
-    /// Notes the capabilities that a node of this network lists in identify.
-    pub(super) fn on_identified(&mut self, peer: PeerId, protocols: &[StreamProtocol]) {
-        if protocols.contains(&SHORT_VOTES) {
-            self.short_votes.add_reader(peer);
-        }
-        if protocols.contains(&DIRECT_PROPOSALS) {
-            self.direct.add(peer);
-        }
-        if protocols.contains(&DIRECT_PAYMENTS) {
-            self.direct.add_paying(peer);
-        }
+    /// Notes a node of this network.
+    pub(super) fn on_identified(&mut self, peer: PeerId) {
+        self.short_votes.add_reader(peer);
+        self.direct.add(peer);
     }
 
     /// Publishes a message with the gossipsub of its topic.

@@ -5,7 +5,6 @@
 
 use super::bundle::Bundle;
 use super::setup::{Gossipsub, publish_to};
-use crate::bounds::RELAY_INTERVAL_MS;
 use crate::network::names::relay_topic;
 use crate::network::peers::PeerManager;
 use libp2p::PeerId;
@@ -20,6 +19,9 @@ use timecoin_protocol::wire::Vote;
 const LEAN_INTERVAL: Duration = Duration::from_millis(50);
 /// Size above which an encoded vote is no block vote, in bytes.
 const BLOCK_VOTE_BYTES_MAX: usize = 160;
+/// Maximum batching delay for relayed votes, in milliseconds. The first ones after an idle interval
+/// are sent at once.
+const RELAY_INTERVAL_MS: u64 = 10;
 
 /// Demand for relayed votes, shared between the network and the rest of the node.
 #[derive(Debug, Default)]

@@ -2,7 +2,6 @@
 //! which travel one hop to all peers (N-36), and one for everything else.
 
 use super::GossipBytes;
-use crate::bounds::VOTES_UNREAD_MAX;
 use crate::network::config::{NetworkConfig, NetworkError};
 use crate::network::names::{is_relay_topic, network_name, topic_name, votes_protocol_prefix};
 use libp2p::PeerId;
@@ -17,6 +16,10 @@ use std::time::Duration;
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::hash::{Domain, DomainHasher, GenesisHash};
 use timecoin_protocol::wire::Topic;
+
+/// Maximum number of vote messages queued for one peer. Beyond this, the peer loses votes and must
+/// request them.
+const VOTES_UNREAD_MAX: usize = 256;
 
 /// gossipsub restricted to this network's topics.
 pub(in crate::network) type Gossipsub = Behaviour<GossipBytes, MaxCountSubscriptionFilter<KnownTopics>>;

@@ -1,11 +1,15 @@
 //! Gossip messages awaiting a verdict (N-13). Votes need none, since they are never forwarded.
 
-use crate::bounds::{VERDICT_MS_MAX, VERDICTS_PENDING_MAX};
 use crate::network::{GossipId, Permit};
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+/// Maximum number of gossip messages awaiting a verdict. Beyond this, the oldest is ignored.
+const VERDICTS_PENDING_MAX: usize = 8_192;
+/// Time after which a gossip message without a verdict is ignored, in milliseconds (N-13).
+const VERDICT_MS_MAX: u64 = 7_000;
 
 /// A message, the peer that it came from, and its size in bytes.
 pub(super) type Waiting = (MessageId, PeerId, usize);

@@ -2,7 +2,7 @@
 
 use super::peer::{Departure, Peer, Proof, Role, Slot};
 use super::{Action, PeerManager, dial_errors};
-use crate::bounds::{DIALS_MAX, PEERS_WANTED, VISIT_MS};
+use crate::bounds::{PEERS_WANTED, VISIT_MS};
 use crate::network::address_book::{Dial, KnownPeer, Target, split_peer};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
@@ -12,6 +12,8 @@ use std::time::Instant;
 
 /// Age below which a connection that falls silent casts doubt on its transport, in milliseconds.
 const EARLY_STALL_MS: u64 = 60_000;
+/// Maximum number of concurrent dials. Bootstrap peers and validators are exempt.
+const DIALS_MAX: usize = 128;
 
 impl PeerManager {
     /// Returns whether this node and a peer are both validators' nodes, which never refuse each other for long.
@@ -113,7 +115,7 @@ impl PeerManager {
         let is_short = gone.is_younger_than(2 * VISIT_MS, now);
         let lacks_peers = self.lacks_peers();
         let chance = self.rng.random();
-        let departure = if self.is_active { gone.departure(now) } else { Departure::Lost };
+        let departure = if self.is_active { gone.departure() } else { Departure::Lost };
         self.book.stayed(&id, is_short);
         self.seeking.lost.retain(|other| *other != id);
         if departure == Departure::HungUp {

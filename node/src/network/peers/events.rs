@@ -5,7 +5,7 @@ use super::{Action, PeerManager, VISIT};
 use crate::bounds::{AGENT_CHARS_MAX, PEERS_WANTED};
 use crate::network::Event;
 use crate::network::address_book::{Target, split_peer};
-use crate::network::names::{LINK_STATE, votes_protocol_prefix};
+use crate::network::names::LINK_STATE;
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{CloseConnection, ConnectionId};
 use libp2p::{PeerId, identify, ping};
@@ -60,7 +60,9 @@ impl PeerManager {
         }
         // Report this even if the peer was never ready, since its requests may have left state behind.
         self.actions.push_back(Action::Report(Event::PeerGone(id)));
-        self.actions.extend(gone.is_routed.then(|| Action::Route(id, Vec::new())));
+        if gone.is_routed {
+            self.actions.push_back(Action::Route(id, Vec::new()));
+        }
         let feed = self.upstreams.feed_of(&id);
         if feed.is_some() && gone.role == Role::Validator && !gone.links.are_silent(now) {
             self.upstreams.retired_feed = feed;
@@ -92,7 +94,9 @@ impl PeerManager {
                      see \"A testnet is reset\" in RECOVERY.md"
                 );
                 self.explain(&Target::Peer(id), &remote, &reason);
-                self.actions.extend((!self.config.keeps_other_peers).then_some(Action::Disconnect(id)));
+                if !self.config.keeps_other_peers {
+                    self.actions.push_back(Action::Disconnect(id));
+                }
             }
             return false;
         }
@@ -103,7 +107,9 @@ impl PeerManager {
         if peer.listed != addresses {
             peer.listed.clone_from(&addresses);
             peer.addresses_changed();
-            self.actions.extend(std::mem::take(&mut peer.is_routed).then(|| Action::Route(id, Vec::new())));
+            if std::mem::take(&mut peer.is_routed) {
+                self.actions.push_back(Action::Route(id, Vec::new()));
+            }
         }
         peer.is_hidden = info.listen_addrs.is_empty() || self.config.reserved.contains(&id);
         match &mut peer.slot {
@@ -122,12 +128,7 @@ impl PeerManager {
                 }
             }
         }
-        let votes = votes_protocol_prefix(&self.version);
-        peer.handshake = match &info.protocols {
-            names if names.contains(&LINK_STATE) => Handshake::LinkState,
-            names if names.iter().any(|name| name.as_ref().starts_with(&votes)) => Handshake::Gossip,
-            _ => Handshake::Requests,
-        };
+        peer.handshake = if info.protocols.contains(&LINK_STATE) { Handshake::Gossip } else { Handshake::Requests };
         // Strip control characters, since the user agent is displayed.
         peer.agent = info
             .agent_version
@@ -160,8 +161,8 @@ impl PeerManager {
             if peer.becomes_ready(now) {
                 self.actions.push_back(Action::Report(Event::PeerReady(*id)));
                 // If we are a validator, gossip our address again. Our first peer needs that, since nobody heard us
-                // while we had no peers. So does a peer of an earlier release, which learns addresses only by gossip.
-                if std::mem::take(&mut is_first) || peer.handshake == Handshake::Gossip {
+                // while we had no peers.
+                if std::mem::take(&mut is_first) {
                     self.config.handles.greetings.need_gossip();
                 }
             }

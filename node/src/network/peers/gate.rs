@@ -1,7 +1,7 @@
 //! Limits on pending handshakes and on their rate (`SPEC.md` N-19). They keep an attacker
 //! from blocking others with stalled handshakes or flooding the node with connections.
 
-use crate::bounds::{HANDSHAKES_MAX, HANDSHAKES_PER_SUBNET_MAX, SUBNET_CONNECTIONS_PER_SECOND_MAX};
+use crate::bounds::HANDSHAKES_MAX;
 use crate::network::Bucket;
 use crate::network::address_book::{is_quic, subnet};
 use crate::platform::Visitor;
@@ -17,6 +17,12 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::task::{Context, Poll};
 use std::time::Instant;
+
+/// Maximum number of incoming handshakes per public subnet. Further ones are refused.
+const HANDSHAKES_PER_SUBNET_MAX: usize = 32;
+/// New connections allowed per second, public subnet and transport, with a burst of twice that.
+/// Others are refused before the handshake, which costs 0.5 ms of CPU time.
+const SUBNET_CONNECTIONS_PER_SECOND_MAX: u32 = 4;
 
 /// Tracks incoming handshakes.
 #[derive(Debug)]

@@ -51,7 +51,9 @@ impl PeerManager {
         let before = peer.state.replace(state);
         if before.is_none() {
             self.actions.push_back(Action::Greet(id));
-            self.actions.extend(state.wants_announcements.then_some(Action::SendAnnouncements(id)));
+            if state.wants_announcements {
+                self.actions.push_back(Action::SendAnnouncements(id));
+            }
         }
         // Stop assuming that this peer has relayed every vote to us if its `feed` has changed or its `hops` have grown.
         // The peer changes `feed` whenever it may have missed votes. More hops mean that it has lost its route to the
@@ -68,7 +70,7 @@ impl PeerManager {
     /// Sends its state to each peer for which that has changed.
     pub(super) fn tell_peers(&mut self, now: Instant) {
         let paths = self.peers.values().filter(|peer| peer.is_path()).count();
-        let tells = |peer: &Peer| peer.handshake == Handshake::LinkState;
+        let tells = |peer: &Peer| peer.handshake == Handshake::Gossip;
         let is_undecided = |peer: &Peer| !peer.inbound && tells(peer) && peer.state.is_none_or(|it| it.is_full);
         let undecided: Vec<_> =
             self.peers.iter().filter(|(_, peer)| is_undecided(peer)).map(|(id, peer)| (peer.connected, *id)).collect();

@@ -28,11 +28,9 @@
 //! - Validators and reserved peers need no slot.
 //! - Every dial of a peer that has refused this node waits for the same backoff.
 //!
-//! The tests in `crowd/` run thousands of managers against each other.
+//! The tests in `tests/` run thousands of managers against each other.
 
 mod action;
-#[cfg(test)]
-mod crowd;
 pub(super) mod dial_errors;
 mod dials;
 mod events;
@@ -51,6 +49,8 @@ mod routing;
 mod rules;
 mod slots;
 mod subscribers;
+#[cfg(test)]
+mod tests;
 mod upstreams;
 
 pub(super) use action::Action;
@@ -70,7 +70,7 @@ use super::Counters;
 use super::address_book::{AddressBook, LocalAddresses, Target};
 use super::config::NetworkConfig;
 use super::names::network_name;
-use crate::bounds::{CONNECTIONS_PER_PEER_MAX, IDENTIFY_TIMEOUT_MS, PEERS_WANTED, RELAY_SILENCE_MS};
+use crate::bounds::{CONNECTIONS_PER_PEER_MAX, IDENTIFY_TIMEOUT_MS, PEERS_WANTED};
 use arc_swap::ArcSwap;
 use libp2p::PeerId;
 use libp2p::swarm::ConnectionId;
@@ -92,6 +92,8 @@ use upstreams::{Situation, Upstreams};
 const REVIEW_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a node that has sent no subscriptions is dialled anew, in milliseconds (N-38).
 const MUTE_TIMEOUT_MS: u64 = 5_000;
+/// Time beyond two block intervals after which a silent relay is replaced, in milliseconds.
+const RELAY_SILENCE_MS: u64 = 10_000;
 
 type Peers = HashMap<PeerId, Peer>;
 
@@ -346,14 +348,16 @@ impl PeerManager {
             if peer.takes_part_in_gossip() {
                 self.book.note_gossip(&id, true);
                 self.actions.extend(peer.links.excess(self.own < id, now).map(|links| Action::Close(id, links)));
-            } else if peer.handshake >= Handshake::Gossip && !peer.is_younger_than(MUTE_TIMEOUT_MS, now) {
+            } else if peer.handshake == Handshake::Gossip && !peer.is_younger_than(MUTE_TIMEOUT_MS, now) {
                 tracing::debug!(peer = %id, "reconnecting to a peer that sends no subscriptions");
                 if !peer.inbound {
                     self.book.note_gossip(&id, false);
                 }
                 self.actions.push_back(Action::Disconnect(id));
             } else if !peer.is_member() && !peer.is_younger_than(IDENTIFY_TIMEOUT_MS, now) {
-                self.actions.extend((!self.config.keeps_other_peers).then_some(Action::Disconnect(id)));
+                if !self.config.keeps_other_peers {
+                    self.actions.push_back(Action::Disconnect(id));
+                }
             }
             if peer.is_path() && peer.is_routed && peer.role != Role::Validator {
                 self.book.note_working(&id, now);

@@ -151,7 +151,7 @@ impl PeerManager {
 
     /// Returns the number of new outbound peers that have not said yet whether they are paths.
     fn greeting(&self, now: Instant) -> usize {
-        let awaits_state = |peer: &Peer| peer.handshake == Handshake::LinkState && peer.state.is_none();
+        let awaits_state = |peer: &Peer| peer.handshake == Handshake::Gossip && peer.state.is_none();
         let new = self.peers.values().filter(|peer| !peer.inbound && peer.is_younger_than(VISIT_MS, now));
         new.filter(|peer| awaits_state(peer) || !peer.takes_part_in_gossip()).count()
     }

@@ -4,7 +4,7 @@ use super::link_state::{LinkState, Offer};
 use super::links::{Links, PROBE_TIME};
 use super::quota::Budgets;
 use super::upstreams::HOPS_MAX;
-use crate::bounds::{SUBSCRIBE_TIMEOUT_MS, VISIT_MS};
+use crate::bounds::SUBSCRIBE_TIMEOUT_MS;
 use crate::network::PeerInfo;
 use crate::network::address_book::{is_circuit, is_quic};
 use libp2p::core::ConnectedPoint;
@@ -13,9 +13,6 @@ use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timecoin_protocol::wire::Topic;
-
-/// The hops that are assumed for a follower of an earlier release, which does not tell them.
-const HOPS_ASSUMED: u8 = 2;
 
 /// The reason for which a peer is more than a stranger, the strongest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,10 +30,8 @@ pub(super) enum Handshake {
     OtherNetwork,
     /// It is of this network, and lists no gossip.
     Requests,
-    /// It will also subscribe to the topics.
+    /// It will also subscribe to the topics, and tell its state (N-46).
     Gossip,
-    /// It will also tell its state (N-46).
-    LinkState,
 }
 
 /// A peer's claim to its connection (N-19).
@@ -222,7 +217,7 @@ impl Peer {
 
     /// Returns whether the peer takes part in gossip, and both sides have a slot for each other.
     pub(super) fn is_lasting(&self) -> bool {
-        let is_welcome = self.state.map_or(self.handshake != Handshake::LinkState, |state| !state.is_full);
+        let is_welcome = self.state.is_some_and(|state| !state.is_full);
         self.takes_part_in_gossip() && is_welcome && self.slot == Slot::Held
     }
 
@@ -243,14 +238,8 @@ impl Peer {
         if !self.is_lasting() || self.is_frozen(now) || has_withheld {
             return None;
         }
-        let is_validator = self.role == Role::Validator;
-        let claimed = match self.state {
-            Some(state) if state.offer == Offer::Nothing => return None,
-            Some(state) => state.hops?,
-            None if is_validator => 0,
-            None => HOPS_ASSUMED,
-        };
-        (claimed < HOPS_MAX).then_some(claimed.max(u8::from(!is_validator)))
+        let claimed = self.state.filter(|state| state.offer != Offer::Nothing)?.hops?;
+        (claimed < HOPS_MAX).then_some(claimed.max(u8::from(self.role != Role::Validator)))
     }
 
     /// Returns whether the peer is a path to the validators (N-18).
@@ -259,12 +248,8 @@ impl Peer {
     }
 
     /// Returns the reason for which the last connection with the peer has ended.
-    pub(super) fn departure(&self, now: Instant) -> Departure {
-        // A peer of an earlier release cannot say that it is full. It just hangs up after a few seconds, so take an
-        // early end of a connection that we dialled as a refusal.
-        let is_earlier = self.handshake != Handshake::LinkState && self.takes_part_in_gossip();
-        let seems_full = !self.inbound && is_earlier && self.is_younger_than(2 * VISIT_MS, now);
-        if self.state.map_or(seems_full, |state| state.is_full) {
+    pub(super) fn departure(&self) -> Departure {
+        if self.state.is_some_and(|state| state.is_full) {
             Departure::Full
         } else if !self.inbound && self.handshake == Handshake::Pending {
             Departure::HungUp

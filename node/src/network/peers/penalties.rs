@@ -1,7 +1,7 @@
 //! Penalties and bans (N-17). Only dishonest behaviour is penalized; being behind, slow or silent
 //! is not.
 
-use crate::bounds::{BANNED_PEERS_MAX, PENALIZED_PEERS_MAX, PENALTY_BAN, PENALTY_DECAY_MS};
+use crate::bounds::BANNED_PEERS_MAX;
 use libp2p::PeerId;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -10,6 +10,12 @@ use timecoin_protocol::engine::Offence;
 /// Maximum number of peers that the operator can ban over RPC. Further bans are refused.
 pub(super) const OPERATOR_BANS_MAX: usize = 1_024;
 const _: () = assert!(OPERATOR_BANS_MAX < BANNED_PEERS_MAX, "automatic bans always have room");
+/// Penalty points at which a peer is disconnected and banned.
+const PENALTY_BAN: u32 = 100;
+/// Time in which one penalty point is forgiven, in milliseconds.
+const PENALTY_DECAY_MS: u64 = 10_000;
+/// Maximum number of peers with remembered penalties. The lowest penalty is dropped first.
+const PENALIZED_PEERS_MAX: usize = 4_096;
 
 /// Returns the penalty points of an offence (N-17).
 const fn points(offence: Offence) -> u32 {

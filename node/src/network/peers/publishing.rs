@@ -31,8 +31,8 @@ impl PeerManager {
     }
 
     pub(super) fn publish_position(&self, now: Instant) {
-        let telling = self.peers.iter().filter(|(_, peer)| peer.handshake == Handshake::LinkState);
-        // A peer of an earlier release does not tell us whether it relays votes to us, so assume that it does.
+        let telling = self.peers.iter().filter(|(_, peer)| peer.handshake == Handshake::Gossip);
+        // A peer that has just connected has not told us yet whether it relays votes, so assume that it does.
         let may_serve = |id: PeerId| {
             self.peers.get(&id).is_some_and(|peer| peer.state.is_none_or(|it| it.feed.is_some() && it.hops.is_some()))
         };

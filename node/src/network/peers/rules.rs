@@ -92,7 +92,7 @@ impl PeerRules {
 
     /// Returns whether a peer may send messages of rules that this program does not know.
     #[must_use]
-    pub fn may_be_newer(&self, peer: &PeerId) -> bool {
+    pub(crate) fn may_be_newer(&self, peer: &PeerId) -> bool {
         self.peers.get(peer).is_some_and(|peer| peer.may_be_newer())
     }
 

@@ -42,8 +42,7 @@ impl Dispensability {
             is_unidentified: !peer.is_member() && !peer.is_younger_than(SUBSCRIBE_TIMEOUT_MS, now),
             penalty: peer.penalty,
             neighbours: crowd.saturating_sub(usize::from(peer.slot == Slot::Held)),
-            // A peer of an earlier release does not report how many other peers deliver votes to it. Such peers dial
-            // every node that they hear of, so assume that it has enough.
+            // A peer that has not told its state cannot claim to need this node.
             other_paths: peer.state.map_or(PATHS_MIN, |state| state.other_paths.min(PATHS_MIN)),
             is_leaf: peer.proof == Proof::Missing,
         }

@@ -70,7 +70,9 @@ impl Subscribers {
 
     fn serve(&mut self, peer: PeerId, is_exempt: bool) {
         let offer = self.offer(&peer, is_exempt);
-        self.served.extend((offer != Offer::Nothing).then_some((peer, offer)));
+        if offer != Offer::Nothing {
+            self.served.insert(peer, offer);
+        }
         self.queued += usize::from(!is_exempt);
     }
 

@@ -13,12 +13,11 @@
 use super::link_state::Offer;
 use super::peer::{Peer, Role, Silence};
 use super::{Peers, Subscribers};
-use crate::bounds::RELAYS;
 use crate::network::address_book::subnet;
 use libp2p::PeerId;
 use std::time::{Duration, Instant};
 
-/// Number of hops that counts as no route. It ends a loop through nodes of earlier releases, as in RIP.
+/// Number of hops that counts as no route. It ends a loop, as in RIP.
 pub(super) const HOPS_MAX: u8 = 16;
 /// The further hops that a node accepts in order to spare a busy relay.
 const BUSY_HOPS: u8 = 2;
@@ -28,6 +27,8 @@ const REPLACE_INTERVAL: Duration = Duration::from_millis(500);
 const HOLD_DOWN: Duration = Duration::from_secs(1);
 /// Time for which a silent upstream is chosen last.
 const SILENCE_MEMORY: Duration = Duration::from_secs(300);
+/// Number of vote relays used by a node that is not connected to all validators.
+const RELAYS: usize = 2;
 
 #[derive(Clone, Copy, Debug)]
 struct Upstream {
@@ -252,9 +253,7 @@ impl Upstreams {
 
 /// Ranks a peer as the upstream beside `other`.
 fn rank(peer: &Peer, other: Option<&Peer>, own: &Situation<'_>) -> Rank {
-    // A peer of an earlier release does not report whether it has capacity to relay votes. Such a peer serves every
-    // validator but only 32 other nodes, so assume that it is busy unless we are a validator.
-    let is_busy = peer.state.map_or(!own.is_validating, |state| state.offer == Offer::Busy);
+    let is_busy = peer.state.is_none_or(|state| state.offer == Offer::Busy);
     let other_subnet = other.and_then(|other| subnet(&other.address));
     Rank {
         faults: (peer.hops.is_none(), peer.silence.map(|silence| silence.noticed)),

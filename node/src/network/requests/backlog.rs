@@ -23,7 +23,9 @@ impl Backlog {
     pub(super) fn push(&mut self, asked: Asked, body: Vec<u8>) -> bool {
         let queue = self.0.entry(asked.peer).or_default();
         let fits = queue.is_empty() || (queue.len() < REQUESTS_PER_PEER_MAX && body.len() <= BODY_BYTES_MAX);
-        queue.extend(fits.then_some((asked, body)));
+        if fits {
+            queue.push_back((asked, body));
+        }
         fits
     }
 

@@ -1,7 +1,7 @@
 //! Outgoing and incoming requests in flight.
 
 use super::transfers::{STEP_TIME, Transfer};
-use crate::bounds::{ANSWERS_BYTES_MAX, INBOUND_REQUESTS_MAX, REQUESTS_PER_PEER_MAX, STRANGERS_REQUESTS_MAX};
+use crate::bounds::{REQUESTS_PER_PEER_MAX, STRANGERS_REQUESTS_MAX};
 use crate::network::{InboundId, Load, OutboundId, Permit, RequestFailure, RequestKind};
 use libp2p::PeerId;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
@@ -11,6 +11,12 @@ use std::ops::Range;
 use std::time::Instant;
 use timecoin_protocol::codec::decode;
 use timecoin_protocol::wire::BlocksRequest;
+
+/// Maximum number of unanswered requests from validators. Further ones are refused.
+const INBOUND_REQUESTS_MAX: usize = 4_096;
+/// Maximum total size of unread responses, in bytes, half of it for non-validators. One response
+/// always fits. Beyond this, requests are refused.
+const ANSWERS_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// A request of this node.
 #[derive(Debug)]

@@ -112,7 +112,7 @@ impl Filter {
 
     /// Returns an event's notification for subscribers to all payments. It is serialized once and
     /// shared, unless it depends on the fate of an ancestor.
-    pub fn select_shared<'a>(&self, event: &'a ViewEvent) -> Option<&'a JsonRawValue> {
+    pub(crate) fn select_shared<'a>(&self, event: &'a ViewEvent) -> Option<&'a JsonRawValue> {
         let ViewEvent::Status { txid, outcome, text } = event else { return None };
         let has_ancestor = matches!(outcome.status, Status::Rejected(RejectReason::Ancestor(_)));
         if has_ancestor || !matches!(self, Self::Finality { wanted: None, receipts: false }) {
@@ -160,7 +160,7 @@ impl Filter {
     }
 
     /// Returns the notifications for a block that is new to the subscriber.
-    pub fn select_block(&self, event: &BlockEvent<'_>) -> Vec<Notification> {
+    pub(crate) fn select_block(&self, event: &BlockEvent<'_>) -> Vec<Notification> {
         let header = &event.block.block.header;
         match self {
             Self::Blocks => vec![Notification::Block(NewBlock {
@@ -204,7 +204,7 @@ pub fn transactions(block: &CommittedBlock) -> impl Iterator<Item = Cow<'_, Tran
 }
 
 /// Returns the notification about a transaction for an address that it involves.
-pub fn movement(transaction: &Transaction, owner: &Owner, status: &Status) -> Option<Notification> {
+pub(crate) fn movement(transaction: &Transaction, owner: &Owner, status: &Status) -> Option<Notification> {
     let (received, spends) = effect(transaction, owner)?;
     let movement = Movement { txid: transaction.txid(), status: status_of(status), received, spends, _more: () };
     Some(Notification::Movement(movement))

@@ -1,6 +1,7 @@
 //! A limit on the points that each client spends per second, as a token bucket that can go into debt.
 
 use crate::mutex::lock;
+use crate::network::Bucket;
 use crate::rpc::bounds::PUBLIC_BURST_MS;
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,45 +14,49 @@ const CLIENTS_MIN: usize = 1_024;
 /// The buckets of all clients.
 #[derive(Debug)]
 pub(super) struct Rate {
-    /// Time in which a client earns one point.
-    point: Duration,
+    points_per_second: f64,
+    /// Number of points that a client can save up.
+    burst: f64,
     buckets: Mutex<Buckets>,
 }
 
 #[derive(Debug, Default)]
 struct Buckets {
-    /// The time at which each client's bucket is full again.
-    full_at: HashMap<IpAddr, Instant>,
+    of_clients: HashMap<IpAddr, Bucket>,
     /// Number of clients after the last removal of full buckets.
     kept: usize,
 }
 
 impl Rate {
     pub(super) fn new(points_per_second: u32) -> Self {
-        Self { point: Duration::from_secs(1) / points_per_second.max(1), buckets: Mutex::default() }
+        let points_per_second = f64::from(points_per_second.max(1));
+        let burst = points_per_second * Duration::from_millis(PUBLIC_BURST_MS).as_secs_f64();
+        Self { points_per_second, burst, buckets: Mutex::default() }
     }
 
     /// Returns the time until a client is out of debt.
     pub(super) fn delay(&self, client: IpAddr, now: Instant) -> Duration {
-        lock(&self.buckets).full_at.get(&client).map_or(Duration::ZERO, |full_at| debt(*full_at, now))
+        lock(&self.buckets).of_clients.get_mut(&client).map_or(Duration::ZERO, |bucket| self.debt(bucket, now))
     }
 
     /// Takes points from a client. Returns its [`delay`](Self::delay) from before.
     pub(super) fn charge(&self, client: IpAddr, points: usize, now: Instant) -> Duration {
         let mut buckets = lock(&self.buckets);
-        if buckets.full_at.len() >= CLIENTS_MIN.max(2 * buckets.kept) {
-            buckets.full_at.retain(|_, full_at| *full_at > now);
-            buckets.kept = buckets.full_at.len();
+        if buckets.of_clients.len() >= CLIENTS_MIN.max(2 * buckets.kept) {
+            buckets.of_clients.retain(|_, bucket| bucket.refill(now, self.points_per_second, self.burst) < self.burst);
+            buckets.kept = buckets.of_clients.len();
         }
-        let full_at = buckets.full_at.entry(client).or_insert(now);
-        let delay = debt(*full_at, now);
-        *full_at = now.max(*full_at) + self.point.saturating_mul(points.try_into().unwrap_or(u32::MAX));
+        let bucket = buckets.of_clients.entry(client).or_insert(Bucket::full(self.burst, now));
+        let delay = self.debt(bucket, now);
+        bucket.charge(points as f64);
         delay
     }
-}
 
-fn debt(full_at: Instant, now: Instant) -> Duration {
-    full_at.saturating_duration_since(now).saturating_sub(Duration::from_millis(PUBLIC_BURST_MS))
+    fn debt(&self, bucket: &mut Bucket, now: Instant) -> Duration {
+        let points = bucket.refill(now, self.points_per_second, self.burst);
+        // The conversion fails for a negative time, which is no debt.
+        Duration::try_from_secs_f64(-points / self.points_per_second).unwrap_or_default()
+    }
 }
 
 #[cfg(test)]
@@ -89,7 +94,7 @@ mod tests {
         for number in 1..100_000 {
             rate.charge(client(number), 1, now + SECOND * number / 100);
         }
-        assert!(lock(&rate.buckets).full_at.len() <= CLIENTS_MIN);
+        assert!(lock(&rate.buckets).of_clients.len() <= CLIENTS_MIN);
         assert!(rate.delay(client(0), now + 1_000 * SECOND) > SECOND);
     }
 }

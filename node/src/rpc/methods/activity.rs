@@ -1,13 +1,12 @@
 //! The addresses of recent transactions, for wallets that have too many addresses to ask about each.
 
-use super::addresses::Tip;
+use super::addresses::tip;
 use super::define::{cost, methods};
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, optional, required};
 use crate::view::parties;
-use schemars::JsonSchema;
-use serde::Serialize;
+use timecoin_api::Activity;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::validator::Height;
 
@@ -35,19 +34,6 @@ methods![Method {
     handler: Storage(activity),
 }];
 
-/// The addresses of recent transactions.
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct Activity {
-    /// The first 4 bytes of each address's `owner`, joined, in hexadecimal. They are in no order, and may repeat.
-    prefixes: String,
-    /// Whether these are all. False if there are more than `limit`, if this node lacks one of the blocks, or if a version
-    /// up to 0.5.0 has stored one.
-    complete: bool,
-    /// The last block that is covered, as in `getaddresshistory`.
-    tip: Tip,
-}
-
 fn activity(context: &Context, args: &Args) -> Result<Activity, RpcError> {
     let from = Height(args.required::<u64>("from")?.max(1));
     let bytes_max = args.count("limit", PREFIXES_DEFAULT, PREFIXES_MAX)? * PREFIX_BYTES;
@@ -63,5 +49,5 @@ fn activity(context: &Context, args: &Args) -> Result<Activity, RpcError> {
     let pinned = context.pinned();
     let complete = pinned.chain.visit_active(from, &mut add)?
         && pinned.pool.iter().flat_map(|entry| parties(&entry.transaction)).all(add);
-    Ok(Activity { prefixes: data_encoding::HEXLOWER.encode(&prefixes), complete, tip: Tip::of(context, None) })
+    Ok(Activity { prefixes: data_encoding::HEXLOWER.encode(&prefixes), complete, tip: tip(context, None), _more: () })
 }

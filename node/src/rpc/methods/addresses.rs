@@ -11,13 +11,10 @@ use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, Param, optional, required};
 use crate::rpc::params::{Addresses, HexBytes};
 use crate::rpc::shape;
-use schemars::JsonSchema;
-use serde::Serialize;
 use std::collections::BTreeSet;
-use timecoin_api::{AddressBalance, AddressCheck, Balance, BalanceSum, Balances, History, HistoryEntry, Position};
+use timecoin_api::{AddressBalance, AddressCheck, Balance, BalanceSum, Balances, History, HistoryEntry, Position, Tip};
 use timecoin_protocol::address::{AddressError, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::validator::Height;
 
 pub(super) const ADDRESSES: Param = required("addresses", "string|array", "an address, or a list of up to 100");
@@ -162,57 +159,14 @@ fn balances(context: &Context, args: &Args) -> Result<Balances, RpcError> {
     Ok(Balances { known_from: context.view.chain.known_from(), addresses, _more: () })
 }
 
-/// The money of many addresses, added up.
-// The released `BalanceSum` cannot gain a field.
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct SumAtHeight {
-    #[serde(flatten)]
-    sum: BalanceSum,
-    /// The positions, from 0, of the addresses that have money of any kind or a transaction in the pool.
-    funded: Vec<usize>,
-    /// Height of the last block of the state that the sum was read from.
-    height: Height,
+fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
+    sum_balances(context, &owners_up_to(context, args, "addresses", SUMMED_ADDRESSES_MAX)?)
 }
 
-fn balance_sum(context: &Context, args: &Args) -> Result<SumAtHeight, RpcError> {
-    let (sum, funded) = sum_balances(context, &owners_up_to(context, args, "addresses", SUMMED_ADDRESSES_MAX)?)?;
-    Ok(SumAtHeight { sum, funded, height: context.pinned().state.height })
-}
-
-/// A page of transactions, newest first.
-// The released `History` cannot gain a field.
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct HistoryAtTip {
-    #[serde(flatten)]
-    history: History,
-    /// The last block of the state that this page was read from: its `height` and `time_ms`, the `genesis_hash`, and on
-    /// request the `total` of the addresses after it, with bonds. Only present with `tip` or `total`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    tip: Option<Tip>,
-}
-
-/// The last block of a state.
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-pub(super) struct Tip {
-    /// The hash that identifies the network.
-    genesis_hash: GenesisHash,
-    /// Height of the block.
-    height: Height,
-    /// Time of the block, in milliseconds.
-    time_ms: u64,
-    /// The sum of the addresses' unspent outputs after the block, with bonds. Only present with `total`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    total: Option<Amount>,
-}
-
-impl Tip {
-    pub(super) fn of(context: &Context, total: Option<Amount>) -> Self {
-        let state = &context.pinned().state;
-        Self { genesis_hash: context.view.genesis_hash, height: state.height, time_ms: state.time_ms, total }
-    }
+/// Returns the last block of the pinned state.
+pub(super) fn tip(context: &Context, total: Option<Amount>) -> Tip {
+    let state = &context.pinned().state;
+    Tip { genesis_hash: context.view.genesis_hash, height: state.height, time_ms: state.time_ms, total, _more: () }
 }
 
 /// Returns the tip of the pinned state if the call asks for it. A second call could reach another node (P-9).
@@ -220,17 +174,17 @@ fn requested_tip(context: &Context, args: &Args, owners: &BTreeSet<Owner>) -> Re
     let wants_tip = args.optional("tip")?.unwrap_or(false);
     let wants_total = args.optional("total")?.unwrap_or(false);
     if !wants_total {
-        return Ok(wants_tip.then(|| Tip::of(context, None)));
+        return Ok(wants_tip.then(|| tip(context, None)));
     }
     let pinned = context.pinned();
     let mut units = 0_u64;
     for owner in owners {
         units = units.saturating_add(pinned.chain.total_of(owner)?.units);
     }
-    Ok(Some(Tip::of(context, Some(Amount(units)))))
+    Ok(Some(tip(context, Some(Amount(units)))))
 }
 
-fn address_history(context: &Context, args: &Args) -> Result<HistoryAtTip, RpcError> {
+fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> {
     let owners = owners(context, args, "address")?.into_iter().collect();
     let blocks = args.count("limit", HISTORY_LIMIT_DEFAULT, HISTORY_LIMIT_MAX)?;
     let before = args.optional::<Position>("before")?.map(|before| (before.height, before.position));
@@ -244,17 +198,17 @@ fn address_history(context: &Context, args: &Args) -> Result<HistoryAtTip, RpcEr
     let page = history_of(context, &owners, memo.as_deref(), before, Extent { blocks, pool, outputs })?;
     let position = |(height, position)| Position { height, position, _more: () };
     let gaps = Some(shape::gaps(&context.view.chain.gaps())).filter(|gaps| !gaps.is_empty());
-    let history = History {
+    Ok(History {
         pool: page.pool.iter().map(history_entry).collect(),
         transactions: page.blocks.iter().map(history_entry).collect(),
         next: page.next.map(position),
-        known_from: Some(context.view.chain.known_from()),
+        known_from: context.view.chain.known_from(),
         known_from_ms: context.view.chain.known_from_ms()?,
         earlier: gaps.is_some().then(|| page.earlier.map(position)),
         gaps,
+        tip,
         _more: (),
-    };
-    Ok(HistoryAtTip { history, tip })
+    })
 }
 
 fn history_entry(entry: &Entry) -> HistoryEntry {

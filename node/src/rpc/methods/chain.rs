@@ -11,8 +11,6 @@ use crate::status::health::{Place, problems};
 use crate::store::SnapshotSummary;
 use crate::sync::SyncState;
 use crate::view;
-use schemars::JsonSchema;
-use serde::Serialize;
 use std::sync::Arc;
 use timecoin_api::{self as api, AtHeight, Block, BlockTransactions, ChainHeader, ChainInfo, OutputSet, Snapshot};
 use timecoin_protocol::amount::Amount;
@@ -138,23 +136,12 @@ methods![
     },
 ];
 
-/// The state of the chain.
-// The released `ChainInfo` cannot gain a field.
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct DatedChainInfo {
-    #[serde(flatten)]
-    info: ChainInfo,
-    /// The present time by this node's clock, in milliseconds. Wallets check deadlines against it.
-    now_ms: u64,
-}
-
-fn chain_info(context: &Context, _: &Args) -> Result<DatedChainInfo, RpcError> {
+fn chain_info(context: &Context, _: &Args) -> Result<ChainInfo, RpcError> {
     let view = &context.view;
     let state = view.state.load();
     let warnings =
         problems(view, Place::ChainInfo).iter().map(|problem| problem.warning(context.is_public())).collect();
-    let info = ChainInfo {
+    Ok(ChainInfo {
         chain: view.genesis.network,
         name: view.genesis.name.clone(),
         genesis_hash: view.genesis_hash,
@@ -170,16 +157,15 @@ fn chain_info(context: &Context, _: &Args) -> Result<DatedChainInfo, RpcError> {
         utxo_set: state.utxo_set.commitment(),
         txouts: state.utxo_count,
         supply: state.supply,
-        // Wallets of earlier releases look only at this.
         initialblockdownload: !context.is_caught_up(),
         sync: SyncState::of(view).name().to_owned(),
         snapshot: view.fetching.load().as_deref().map(fetching),
-        rules: Some(rules(&state.rules.with(&view.genesis.params))),
+        rules: rules(&state.rules.with(&view.genesis.params)),
         upgrade: view.upgrade.load().as_deref().map(upgrade),
         warnings,
+        now_ms: crate::clock::date().millis(),
         _more: (),
-    };
-    Ok(DatedChainInfo { info, now_ms: crate::clock::date().millis() })
+    })
 }
 
 const fn fetching(&view::Fetching { height, parts, fetched, bytes }: &view::Fetching) -> api::Fetching {

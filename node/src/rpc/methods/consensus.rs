@@ -2,7 +2,8 @@
 
 use super::define::{cost, methods};
 use super::headers::validator;
-use super::own_status::{Claim, Facts, OwnStatus};
+use super::own_status::Facts;
+use crate::config::Profile;
 use crate::query::RpcError;
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
@@ -13,11 +14,9 @@ use crate::status::sync_state::{SyncState, losing_ground, lost_blocks, trend};
 use crate::status::validators::ValidatorStatuses;
 use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
-use schemars::JsonSchema;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use timecoin_api::{self as api, ConsensusInfo, ListedMasternode, Masternode, MasternodeStatus, Offender};
+use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Participation, Signing};
@@ -66,15 +65,10 @@ methods![
     },
 ];
 
-/// A current or upcoming validator.
-// The released `ListedMasternode` cannot gain a field.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Masternode")]
-struct NamedMasternode {
-    #[serde(flatten)]
-    listed: ListedMasternode,
-    #[serde(flatten)]
-    claim: Claim,
+/// Returns the name and the contact that a node claims.
+fn claims(profile: Option<&Profile>) -> [Option<String>; 2] {
+    let Profile { name, contact } = profile.cloned().unwrap_or_default();
+    [name, contact].map(|text| (!text.is_empty()).then_some(text))
 }
 
 /// Returns the share of `weight` in `total`, in millionths.
@@ -113,16 +107,11 @@ impl Changes {
     }
 }
 
-fn masternode_list(context: &Context, _: &Args) -> Result<Vec<NamedMasternode>, RpcError> {
+fn masternode_list(context: &Context, _: &Args) -> Result<Vec<Masternode>, RpcError> {
     let pinned = context.pinned();
     let all = ValidatorStatuses::of(&pinned.state, &context.view.genesis.params);
     let changes = Changes::of(&context.view, &pinned);
-    let profiles = context.view.profiles.load();
-    let named = |member: &Validator| NamedMasternode {
-        listed: masternode(context, &pinned.state, &all, &changes, member),
-        claim: Claim::of(profiles.get(&member.key)),
-    };
-    Ok(all.validators().iter().map(named).collect())
+    Ok(all.validators().iter().map(|member| masternode(context, &pinned.state, &all, &changes, member)).collect())
 }
 
 fn masternode(
@@ -131,7 +120,7 @@ fn masternode(
     all: &ValidatorStatuses<'_>,
     changes: &Changes,
     member: &Validator,
-) -> ListedMasternode {
+) -> Masternode {
     let view = &context.view;
     let key = member.key;
     let status = all.status(&key);
@@ -143,7 +132,8 @@ fn masternode(
     let connected = view.validator == Some(key) || announced.as_ref().is_some_and(is_connected);
     let is_late = view.last_votes.is_below(&key, Height(state.height.0.saturating_sub(1)));
     let shown = if context.is_public() { None } else { announced.as_ref() };
-    let masternode = Masternode {
+    let [name, contact] = claims(view.profiles.load().get(&key));
+    Masternode {
         validator: validator(context, member),
         index: state.validators.index_of(&key),
         tier: tier(member, all),
@@ -161,12 +151,10 @@ fn masternode(
         addresses: shown.iter().flat_map(|entry| &entry.addresses).map(ToString::to_string).collect(),
         announced_ms: announced.as_ref().map(|entry| entry.announced_ms),
         connected,
-        _more: (),
-    };
-    ListedMasternode {
-        masternode,
-        silent: Some(is_late && (!connected || changes.missing.contains(&key))),
-        withdrawing: Some(changes.withdrawing.get(&key).copied().unwrap_or_default()),
+        silent: is_late && (!connected || changes.missing.contains(&key)),
+        withdrawing: changes.withdrawing.get(&key).copied().unwrap_or_default(),
+        name,
+        contact,
         _more: (),
     }
 }
@@ -183,7 +171,7 @@ fn participation(&Participation { blocks, signed, .. }: &Participation) -> api::
     api::Participation { blocks, signed, share_ppm: share_ppm(signed.into(), blocks.into()), _more: () }
 }
 
-fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError> {
+fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, RpcError> {
     let view = &context.view;
     let state = Arc::clone(&context.pinned().state);
     let all = ValidatorStatuses::of(&state, &view.genesis.params);
@@ -196,7 +184,9 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let (signing, signing_reason) = signing::state(view);
     let (sentence, status_without_advice) = status_sentence(context, &state, &all, outlook);
-    let status = MasternodeStatus {
+    let first_block = health::first_block(view);
+    let [name, contact] = claims(view.swarm.profiles.own());
+    Ok(MasternodeStatus {
         validator: key,
         active: member.is_some(),
         status: sentence,
@@ -218,16 +208,13 @@ fn masternode_status(context: &Context, _: &Args) -> Result<OwnStatus, RpcError>
         rewards: member.map(|member| state.rewards.get(&member.payout).copied().unwrap_or_default()),
         rewards_from: member.map(|_| state.closes_from(&view.genesis.params)),
         signed_last_block: member.map(|member| signed(last.as_ref()?, &state, &member.key)),
-        _more: (),
-    };
-    let first_block = health::first_block(view);
-    Ok(OwnStatus {
-        status,
         needs_bond: status_without_advice.is_some(),
         status_without_advice,
-        claim: Claim::of(view.swarm.profiles.own()),
+        name,
+        contact,
         first_block: first_block.map(|(height, _)| height),
         first_block_ms: first_block.map(|(_, time_ms)| time_ms),
+        _more: (),
     })
 }
 

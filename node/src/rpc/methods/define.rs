@@ -13,29 +13,14 @@ use std::sync::Arc;
 /// Base costs of calls to the public endpoint, in points.
 pub mod cost {
     /// An answer from memory.
-    pub const MEMORY: u32 = 1;
+    pub(crate) const MEMORY: u32 = 1;
     /// A read of the database.
-    pub const READ: u32 = 5;
+    pub(crate) const READ: u32 = 5;
     /// A call to the driver, or a pass over the pool.
-    pub const SEND: u32 = 10;
+    pub(crate) const SEND: u32 = 10;
 }
 
-/// The properties of a method that the released `Method` has no fields for.
-#[derive(Debug)]
-pub struct Details {
-    /// Base cost on the public endpoint, or `None` if the method is not offered there.
-    pub public: Option<u32>,
-    /// Whether the answer depends on the latest payments. Its objects and errors then have the field `current`, which
-    /// says whether this node can know those payments.
-    pub about_money: bool,
-    /// Whether a call waits for the network, and so lets later calls of its connection pass.
-    pub is_waiting: bool,
-    /// Returns the schema of the result.
-    pub schema: fn(&mut SchemaGenerator) -> Schema,
-}
-
-/// Defines `METHODS` and `DETAILS`, in the same order. An entry has the fields of `Method`, with
-/// `public` and `about_money` as in [`Details`]. Its `handler` is one of:
+/// Defines `METHODS`. An entry has the fields of `Method` that do not follow from its `handler`, which is one of:
 ///
 /// | handler | function |
 /// |---|---|
@@ -87,16 +72,11 @@ macro_rules! methods {
             example: $example,
             access: $access,
             handler: methods!(@handler $kind $function),
+            public: $public,
+            about_money: $about_money,
+            is_waiting: methods!(@is_waiting $kind),
+            schema: methods!(@schema $kind $function),
         }),*];
-
-        pub(in crate::rpc) const DETAILS: &[$crate::rpc::methods::define::Details] = &[$(
-            $crate::rpc::methods::define::Details {
-                public: $public,
-                about_money: $about_money,
-                is_waiting: methods!(@is_waiting $kind),
-                schema: methods!(@schema $kind $function),
-            }
-        ),*];
     };
 }
 pub(in crate::rpc) use methods;
@@ -107,7 +87,7 @@ pub fn answer(result: impl Serialize) -> Answer {
 }
 
 /// Returns the schema of a function's result.
-pub fn schema_of<T: JsonSchema>(
+pub(crate) fn schema_of<T: JsonSchema>(
     _: fn(&Context, &Args) -> Result<T, RpcError>,
     generator: &mut SchemaGenerator,
 ) -> Schema {
@@ -115,7 +95,7 @@ pub fn schema_of<T: JsonSchema>(
 }
 
 /// Returns the schema of an async function's result.
-pub fn schema_of_async<T: JsonSchema, F: Future<Output = Result<T, RpcError>>>(
+pub(crate) fn schema_of_async<T: JsonSchema, F: Future<Output = Result<T, RpcError>>>(
     _: fn(Arc<Context>, Args) -> F,
     generator: &mut SchemaGenerator,
 ) -> Schema {

@@ -6,7 +6,7 @@ use crate::network::{BootstrapInfo, PeerInfo, Position};
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, required};
-use timecoin_api::{BootstrapPeer, ListedPeer, NetworkInfo, Peer};
+use timecoin_api::{BootstrapPeer, NetworkInfo, Peer};
 
 methods![
     Method {
@@ -101,16 +101,15 @@ fn set_network_active(context: &Context, args: &Args) -> Result<bool, RpcError> 
     Ok(state)
 }
 
-fn peer_info(context: &Context, _: &Args) -> Result<Vec<ListedPeer>, RpcError> {
+fn peer_info(context: &Context, _: &Args) -> Result<Vec<Peer>, RpcError> {
     let position = context.view.swarm.position.load();
     Ok(context.view.peers.load().iter().map(|info| peer(info.clone(), &position)).collect())
 }
 
-fn peer(info: PeerInfo, position: &Position) -> ListedPeer {
+fn peer(info: PeerInfo, position: &Position) -> Peer {
     let PeerInfo { peer_id, address, inbound, agent, ping_us, connected_at, penalty } = info;
     let id = peer_id.parse().ok();
     let relay = id.is_some_and(|id| position.upstreams.contains(&id));
     let hops = id.and_then(|id| position.hops.get(&id).copied());
-    let peer = Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, _more: () };
-    ListedPeer { peer, relay, hops, _more: () }
+    Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, relay, hops, _more: () }
 }

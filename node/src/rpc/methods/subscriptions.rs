@@ -101,7 +101,7 @@ methods![
 ];
 
 /// Returns the method whose subscriptions the method `name` ends.
-pub fn ended_by(name: &str) -> Option<&'static Method> {
+pub(crate) fn ended_by(name: &str) -> Option<&'static Method> {
     METHODS
         .iter()
         .find(|method| matches!(method.handler, Handler::Subscription { unsubscribe, .. } if unsubscribe == name))
@@ -112,7 +112,7 @@ fn unsubscribe(_: &Context, args: &Args) -> Result<bool, RpcError> {
     Err(needs_websocket(args.method().name))
 }
 
-pub fn needs_websocket(method: &str) -> RpcError {
+pub(crate) fn needs_websocket(method: &str) -> RpcError {
     let hint = "connect by WebSocket to the same URL, with ws:// for http:// and wss:// for https://";
     RpcError::new(code::METHOD_NOT_FOUND, format!("{method} needs a WebSocket connection"), "websocket-only", hint)
 }

@@ -11,10 +11,7 @@ use crate::rpc::method::{Access, Args, Param, optional, required};
 use crate::rpc::params::Verbosity;
 use crate::rpc::shape::{self, hex_of};
 use crate::view::{Outcome, Pinned};
-use timecoin_api::{
-    self as api, Inputs, KnownTransaction, Location, RawTransaction, StatusName, TransactionDetails,
-    TransactionWithGroups,
-};
+use timecoin_api::{self as api, Inputs, KnownTransaction, Location, RawTransaction, StatusName, TransactionDetails};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
@@ -223,7 +220,7 @@ fn raw_transaction(context: &Context, args: &Args) -> Result<RawTransaction, Rpc
     })
 }
 
-fn transaction(context: &Context, args: &Args) -> Result<TransactionWithGroups, RpcError> {
+fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, RpcError> {
     let txid: Txid = args.required("txid")?;
     let (KnownTransaction { mut transaction, height, location, .. }, groups) = find(context, &txid, false)?;
     if let Inputs::Payment(inputs) = &mut transaction.vin {
@@ -238,8 +235,7 @@ fn transaction(context: &Context, args: &Args) -> Result<TransactionWithGroups, 
         None => context.pinned().pool.get(&txid).ok_or_else(RpcError::unknown_transaction)?.outcome(),
     };
     let api::Finality { status, times, .. } = current_finality(context, txid, &outcome);
-    let details = TransactionDetails { transaction, location, status, times, _more: () };
-    Ok(TransactionWithGroups { details, groups, _more: () })
+    Ok(TransactionDetails { transaction, location, status, times, groups, _more: () })
 }
 
 /// Adds the owner and the lock of the output that an input spends.

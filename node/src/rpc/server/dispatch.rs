@@ -9,7 +9,7 @@ use crate::rpc::bounds::{PARAMETER_BYTES_PER_POINT, SUMMED_BYTES_PER_POINT};
 use crate::rpc::context::{Audience, Context};
 use crate::rpc::limits::Client;
 use crate::rpc::method::{Access, Answer, Args, Handler, Method};
-use crate::rpc::methods::define::{Details, cost};
+use crate::rpc::methods::define::cost;
 use crate::rpc::methods::subscriptions::{ended_by, needs_websocket};
 use crate::rpc::schema::CURRENT;
 use crate::rpc::table::{self, SCHEMAS};
@@ -111,14 +111,14 @@ impl Caller {
             self.client.pay(cost::MEMORY as usize).await?;
             return Ok(subscriptions.close(method, request.params()).into());
         }
-        let Some((method, details)) = table::entries().find(|(method, _)| method.name == name) else {
+        let Some(method) = table::method(name) else {
             self.client.pay(cost::MEMORY as usize).await?;
             return Err(unknown(name, self.context.is_public()));
         };
         let started = Instant::now();
         // Checked first: a node that catches up during the call has read old data.
-        let is_current = details.about_money.then(|| why_not_current(&self.context.view).is_none());
-        let answer = self.call(method, details, request.params(), exchange).await;
+        let is_current = method.about_money.then(|| why_not_current(&self.context.view).is_none());
+        let answer = self.call(method, request.params(), exchange).await;
         let mut answer = answer.map_err(|error| error.naming_blocks(&self.context.view.chain));
         if let Some(is_current) = is_current {
             // A call may wait for minutes, in which the node can lose its peers.
@@ -134,18 +134,12 @@ impl Caller {
         answer
     }
 
-    async fn call(
-        &self,
-        method: &'static Method,
-        details: &Details,
-        params: Option<&str>,
-        exchange: &mut Exchange,
-    ) -> Answer {
-        self.check_access(method, details)?;
+    async fn call(&self, method: &'static Method, params: Option<&str>, exchange: &mut Exchange) -> Answer {
+        self.check_access(method)?;
         let params_bytes = params.map_or(0, str::len);
         let bytes_per_point =
             if method.name == "sumbalances" { SUMMED_BYTES_PER_POINT } else { PARAMETER_BYTES_PER_POINT };
-        self.client.pay(details.public.unwrap_or_default() as usize + params_bytes / bytes_per_point).await?;
+        self.client.pay(method.public.unwrap_or_default() as usize + params_bytes / bytes_per_point).await?;
         tracing::debug!(method = method.name, "called over RPC");
         let context = &self.context;
         match method.handler {
@@ -156,7 +150,7 @@ impl Caller {
                 context.blocking(move |context| answer(context, &Args::parse(method, params.as_deref())?)).await
             }
             Handler::Waiting(answer) => {
-                exchange.held.permit.take_if(|_| details.is_waiting);
+                exchange.held.permit.take_if(|_| method.is_waiting);
                 answer(Arc::clone(context), Args::parse(method, params)?).await
             }
             Handler::Subscription { notification, topic, .. } => {
@@ -171,9 +165,9 @@ impl Caller {
         }
     }
 
-    fn check_access(&self, method: &Method, details: &Details) -> Result<(), RpcError> {
+    fn check_access(&self, method: &Method) -> Result<(), RpcError> {
         let (problem, reason, hint) = match (self.context.audience, method.access) {
-            (Audience::Public, _) if details.public.is_none() => {
+            (Audience::Public, _) if method.public.is_none() => {
                 return Err(RpcError::not_public(
                     method.name,
                     "call it on a node of your own; `help` lists the public methods",
@@ -224,8 +218,8 @@ const RENAMED: [(&str, &str); 5] = [
 
 fn unknown(name: &str, is_public: bool) -> RpcError {
     let name = RENAMED.iter().find(|(bitcoin, _)| *bitcoin == name).map_or(name, |(_, own)| own);
-    let offered = table::entries().filter(|(_, details)| !is_public || details.public.is_some());
-    let hint = match nearest_of(name, offered.map(|(method, _)| method.name)) {
+    let offered = table::methods().filter(|method| !is_public || method.public.is_some());
+    let hint = match nearest_of(name, offered.map(|method| method.name)) {
         Some(best) => format!("did you mean {best}? `help` (`time-cli rpc help`) lists all methods"),
         None => "`help` (`time-cli rpc help`) lists all methods".to_owned(),
     };

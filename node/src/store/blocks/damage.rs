@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// File in the data directory that keeps the list over restarts. Without it, damage is found again
 /// at the next read.
-pub const DAMAGE_FILE: &str = "blocks.damaged";
+pub(crate) const DAMAGE_FILE: &str = "blocks.damaged";
 
 /// Returns the saved list.
 pub fn load(dir: &Path) -> Heights {

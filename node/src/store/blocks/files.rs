@@ -80,7 +80,7 @@ impl BlockFiles {
     }
 
     /// Opens the blocks of a data directory, given its `blocks.redb`.
-    pub fn in_directory(database: DatabaseFile, dir: &Path, network: GenesisHash) -> Result<Self, StoreError> {
+    pub(crate) fn in_directory(database: DatabaseFile, dir: &Path, network: GenesisHash) -> Result<Self, StoreError> {
         Self::new(database, Some(Box::new(InDirectory::new(dir))), network)
     }
 
@@ -91,7 +91,7 @@ impl BlockFiles {
     }
 
     /// Opens the blocks of a data directory without modifying them, if it has any.
-    pub fn look_at(dir: &Path, network: GenesisHash) -> Result<Option<Self>, StoreError> {
+    pub(crate) fn look_at(dir: &Path, network: GenesisHash) -> Result<Option<Self>, StoreError> {
         let database = DatabaseFile::look_at(StoreFile::Blocks, dir)?;
         database.map(|database| Self::in_directory(database, dir, network)).transpose()
     }
@@ -134,7 +134,7 @@ impl BlockFiles {
     }
 
     /// Returns whether a block is stored with the right checksum.
-    pub fn is_intact(&self, height: Height) -> bool {
+    pub(crate) fn is_intact(&self, height: Height) -> bool {
         matches!(self.stored(height), Ok(Some(_)))
     }
 
@@ -164,7 +164,7 @@ impl BlockFiles {
 
     /// Durably notes that a journal has all blocks up to `tip`. The note is an empty turn above them, which earlier
     /// releases understand too.
-    pub fn record_tip(&self, tip: Height) -> Result<(), StoreError> {
+    pub(crate) fn record_tip(&self, tip: Height) -> Result<(), StoreError> {
         self.write_table(|database| table::set_meta(database, table::META_BATCH, &tip.next().0.to_le_bytes()))
     }
 
@@ -179,12 +179,12 @@ impl BlockFiles {
     }
 
     /// Durably stores the key of this start.
-    pub fn set_signer(&self, signer: Signer) -> Result<(), StoreError> {
+    pub(crate) fn set_signer(&self, signer: Signer) -> Result<(), StoreError> {
         self.write_table(|database| table::set_meta(database, table::META_SIGNER, &encode(&signer)))
     }
 
     /// Returns the lowest stored height at or above `from`.
-    pub fn first_from(&self, from: Height) -> Result<Option<Height>, StoreError> {
+    pub(crate) fn first_from(&self, from: Height) -> Result<Option<Height>, StoreError> {
         let in_table = self.read_table(|database| table::first_from(database, from));
         if in_table.as_ref().is_ok_and(|first| *first == Some(from)) {
             return in_table;
@@ -202,13 +202,13 @@ impl BlockFiles {
     }
 
     /// Returns the highest height with a block, even a damaged one.
-    pub fn last_named(&self) -> Result<Option<Height>, StoreError> {
+    pub(crate) fn last_named(&self) -> Result<Option<Height>, StoreError> {
         self.last_that(|_| true)
     }
 
     /// Returns the last block that waits for the missing one after `written`. Leftovers of the turn
     /// that was writing that one do not count.
-    pub fn last_beyond(&self, written: Written) -> Result<Option<Height>, StoreError> {
+    pub(crate) fn last_beyond(&self, written: Written) -> Result<Option<Height>, StoreError> {
         let missing = written.last.next();
         let is_later = |stored: Stored| stored.height < missing || stored.batch.is_none_or(|batch| batch > missing);
         Ok(self.last_that(|read| read.is_ok_and(is_later))?.filter(|last| *last > missing))
@@ -219,7 +219,7 @@ impl BlockFiles {
     }
 
     /// Returns whether a block seems to be stored, without reading it.
-    pub fn has_place(&self, height: Height) -> bool {
+    pub(crate) fn has_place(&self, height: Height) -> bool {
         self.segments().is_some_and(|segments| segments.has_place(height))
             || self.read_table(table::last).is_ok_and(|last| last >= Some(height))
     }
@@ -257,7 +257,7 @@ impl BlockFiles {
     }
 
     /// Returns whether new blocks go to segments.
-    pub fn is_migrated(&self) -> bool {
+    pub(crate) fn is_migrated(&self) -> bool {
         self.version.load(Ordering::Acquire) >= BLOCKS_VERSION_SEGMENTS
     }
 
@@ -268,7 +268,7 @@ impl BlockFiles {
 
     /// Raises the version so that programs which cannot validate this block refuse the directory (U-7). They would
     /// take a block that they cannot decode for a damaged one.
-    pub fn raise_for(&self, block: &CommittedBlock) -> Result<(), StoreError> {
+    pub(crate) fn raise_for(&self, block: &CommittedBlock) -> Result<(), StoreError> {
         match RuleSet::after(&block.block.coinbase) {
             Some(rules) if rules >= RuleSet::GROUPS => self.raise_to(BLOCKS_VERSION),
             Some(RuleSet::PRESENCE) => self.migrate(),
@@ -277,7 +277,7 @@ impl BlockFiles {
     }
 
     /// Raises the version to one that has segments.
-    pub fn raise_to(&self, version: u32) -> Result<(), StoreError> {
+    pub(crate) fn raise_to(&self, version: u32) -> Result<(), StoreError> {
         if self.version.load(Ordering::Acquire) >= version || self.segments.is_none() {
             return Ok(());
         }
@@ -293,12 +293,12 @@ impl BlockFiles {
     }
 
     /// Ends all writes to `blocks.redb`.
-    pub fn abandon_table(&self) {
+    pub(crate) fn abandon_table(&self) {
         self.database.read().unwrap_or_else(PoisonError::into_inner).abandon();
     }
 
     /// Returns the number of blocks in the table.
-    pub fn table_blocks(&self) -> Result<u64, StoreError> {
+    pub(crate) fn table_blocks(&self) -> Result<u64, StoreError> {
         self.read_table(table::len)
     }
 
@@ -321,7 +321,7 @@ impl BlockFiles {
     }
 
     /// Removes up to `count` of the table's blocks below `end`. Returns `false` if it has none.
-    pub fn remove_from_table(&self, end: Height, count: usize) -> Result<bool, StoreError> {
+    pub(crate) fn remove_from_table(&self, end: Height, count: usize) -> Result<bool, StoreError> {
         let first = self.read_table(|database| table::first_from(database, Height(0)))?;
         let Some(first) = first.filter(|first| *first < end) else { return Ok(false) };
         // Do not write to a file with known damage. If the write met the damaged page, redb would refuse all further
@@ -333,7 +333,7 @@ impl BlockFiles {
     }
 
     /// Returns the table's unused space to the file system. Its readers and writers wait meanwhile.
-    pub fn shrink_table(&self) -> Result<(), StoreError> {
+    pub(crate) fn shrink_table(&self) -> Result<(), StoreError> {
         self.database.write().unwrap_or_else(PoisonError::into_inner).shrink()
     }
 }

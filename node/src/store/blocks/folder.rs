@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Subdirectory of the data directory with the segments.
-pub const FOLDER: &str = "blocks";
+pub(crate) const FOLDER: &str = "blocks";
 /// File extension of segments.
 const SUFFIX: &str = ".blocks";
 
@@ -52,7 +52,7 @@ pub trait SegmentFolder: Debug + Send + Sync + 'static {
 }
 
 /// Returns the path of a segment within the data directory. It is named after its first height.
-pub fn name_of(number: u64) -> PathBuf {
+pub(crate) fn name_of(number: u64) -> PathBuf {
     Path::new(FOLDER).join(format!("{:010}{SUFFIX}", number.saturating_mul(SEGMENT_BLOCKS)))
 }
 

@@ -17,7 +17,7 @@ pub use files::{BlockFiles, Signer, Written};
 pub use heights::Heights;
 
 use super::StoreError;
-use crate::bounds::{BLOCKS_CACHED_MAX, CACHED_BLOCK_BYTES_MAX, CACHED_TRANSACTIONS_MAX};
+use crate::bounds::BLOCKS_CACHED_MAX;
 use crate::mutex::lock;
 use arc_swap::ArcSwap;
 use segment::{Stored, number_of};
@@ -32,6 +32,11 @@ use timecoin_protocol::validator::Height;
 
 /// Number of the latest blocks that leave the cache last. No peer may have them when their file is overwritten (D-32).
 const LATEST_BLOCKS: u64 = 32;
+/// Maximum encoded size of the decoded blocks cached for readers, in bytes; they take about three
+/// times as much memory. The oldest is evicted first, and one always stays.
+const CACHED_BLOCK_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Maximum number of transactions in cached blocks.
+const CACHED_TRANSACTIONS_MAX: usize = 40_000;
 
 /// The visible blocks, with a cache of decoded ones.
 #[derive(Debug)]
@@ -144,12 +149,12 @@ impl BlockStore {
     }
 
     /// Lists blocks that were found damaged earlier.
-    pub fn list_damaged(&self, heights: &Heights) {
+    pub(crate) fn list_damaged(&self, heights: &Heights) {
         heights.within(&self.kept()).ranges().for_each(|range| lock(&self.damaged).insert(range));
     }
 
     /// Returns the numbers of the segments that are missing or were cut short.
-    pub fn lost_segments(&self) -> Vec<u64> {
+    pub(crate) fn lost_segments(&self) -> Vec<u64> {
         let ends = |run: RangeInclusive<Height>| {
             let (first, last) = run.into_inner();
             (number_of(first)..=number_of(last))
@@ -159,7 +164,7 @@ impl BlockStore {
     }
 
     /// Returns the last visible block of a segment. An older copy of the file lacks at least that one.
-    pub fn end_of(&self, number: u64) -> Option<Height> {
+    pub(crate) fn end_of(&self, number: u64) -> Option<Height> {
         heights_of(number).rfind(|height| self.has(*height))
     }
 
@@ -191,7 +196,7 @@ impl BlockStore {
     }
 
     /// Takes a block off the list of damaged ones. The next read goes to the disk.
-    pub fn unlist(&self, height: Height) {
+    pub(crate) fn unlist(&self, height: Height) {
         lock(&self.damaged).remove(height);
         let mut recent = lock(&self.recent);
         recent.retain(|(block, _)| block.block.header.height != height);
@@ -204,7 +209,7 @@ impl BlockStore {
     }
 
     /// Hides all blocks below `first`.
-    pub fn begin_at(&self, first: Height) {
+    pub(crate) fn begin_at(&self, first: Height) {
         self.earlier.store(Arc::default());
         self.first.store(first.0, Ordering::Release);
     }

@@ -75,7 +75,7 @@ impl Slot {
 }
 
 /// Returns the number of the segment with a height.
-pub const fn number_of(height: Height) -> u64 {
+pub(crate) const fn number_of(height: Height) -> u64 {
     height.0 / SEGMENT_BLOCKS
 }
 
@@ -107,12 +107,12 @@ fn read_slot(file: &dyn StorageBackend, height: Height) -> io::Result<Option<Slo
 }
 
 /// Returns whether the index places a block within the file, without reading the block.
-pub fn has_place(file: &dyn StorageBackend, height: Height) -> bool {
+pub(crate) fn has_place(file: &dyn StorageBackend, height: Height) -> bool {
     matches!(read_slot(file, height), Ok(Some(_)))
 }
 
 /// Returns whether the index is readable, and has no trace of a block.
-pub fn is_vacant(file: &dyn StorageBackend, height: Height) -> bool {
+pub(crate) fn is_vacant(file: &dyn StorageBackend, height: Height) -> bool {
     matches!(read_slot(file, height), Ok(None))
 }
 
@@ -141,14 +141,14 @@ pub struct Writer {
 impl Writer {
     /// Opens a segment to continue the chain. Later blocks stay until they are overwritten, since they
     /// may be waiting for a damaged one (D-27).
-    pub fn for_chain(file: Box<dyn StorageBackend>) -> io::Result<Self> {
+    pub(crate) fn for_chain(file: Box<dyn StorageBackend>) -> io::Result<Self> {
         let slots = index_pages(&*file)?.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
         Self::with(file, slots, 0)
     }
 
     /// Opens a segment to replace damaged blocks. Unreadable parts of its index are given up. No block
     /// is overwritten, even if the index has lost it.
-    pub fn for_repair(file: Box<dyn StorageBackend>) -> io::Result<Self> {
+    pub(crate) fn for_repair(file: Box<dyn StorageBackend>) -> io::Result<Self> {
         let pages = index_pages(&*file)?.into_iter();
         let slots = pages.flat_map(|page| page.unwrap_or_else(|_| slots_of(&[0; PAGE_BYTES]))).collect();
         let kept_bytes = file.len()?;
@@ -215,7 +215,7 @@ impl Writer {
 }
 
 /// Returns whether the disk can read the whole index.
-pub fn is_index_readable(file: &dyn StorageBackend) -> bool {
+pub(crate) fn is_index_readable(file: &dyn StorageBackend) -> bool {
     index_pages(file).is_ok_and(|pages| pages.iter().all(Result::is_ok))
 }
 

@@ -47,7 +47,7 @@ impl Segments {
     }
 
     /// Returns whether a block has a place in its segment, without reading it.
-    pub fn has_place(&self, height: Height) -> bool {
+    pub(crate) fn has_place(&self, height: Height) -> bool {
         self.folder
             .open(number_of(height))
             .is_ok_and(|file| file.is_some_and(|file| segment::has_place(&*file, height)))
@@ -116,7 +116,7 @@ impl Segments {
     }
 
     /// Returns the lowest height at or above `from` that has a block, even a damaged one.
-    pub fn first_from(&self, from: Height) -> Result<Option<Height>, StoreError> {
+    pub(crate) fn first_from(&self, from: Height) -> Result<Option<Height>, StoreError> {
         let is_stored = |height: &Height| *height >= from && !matches!(self.read(*height), Ok(None));
         if is_stored(&from) {
             return Ok(Some(from));
@@ -176,7 +176,7 @@ fn by_segment(blocks: &[Stored]) -> impl Iterator<Item = (Height, &[Stored])> {
 }
 
 /// Returns the heights of a segment.
-pub fn heights_of(number: u64) -> impl DoubleEndedIterator<Item = Height> {
+pub(crate) fn heights_of(number: u64) -> impl DoubleEndedIterator<Item = Height> {
     let first = number.saturating_mul(SEGMENT_BLOCKS);
     (first..first.saturating_add(SEGMENT_BLOCKS)).map(Height)
 }

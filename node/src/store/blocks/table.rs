@@ -12,9 +12,9 @@ use timecoin_protocol::validator::Height;
 /// Height → canonical `CommittedBlock`.
 pub const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
 /// Key in [`META`]: height of the first block of the last write, 8 bytes little-endian.
-pub const META_BATCH: &str = "batch";
+pub(crate) const META_BATCH: &str = "batch";
 /// Key in [`META`]: the validator key of the latest start. Earlier releases do not update it.
-pub const META_SIGNER: &str = "signer";
+pub(crate) const META_SIGNER: &str = "signer";
 
 /// Creates the empty table.
 pub fn fill(database: &Database, network: GenesisHash) -> Result<(), redb::Error> {
@@ -51,7 +51,7 @@ pub fn batch(database: &Database) -> Result<Option<Height>, redb::Error> {
 }
 
 /// Decodes the value of [`META_BATCH`].
-pub fn batch_in(value: Vec<u8>) -> Option<Height> {
+pub(crate) fn batch_in(value: Vec<u8>) -> Option<Height> {
     value.try_into().ok().map(u64::from_le_bytes).map(Height)
 }
 
@@ -61,14 +61,14 @@ pub fn meta(database: &Database, key: &str) -> Result<Option<Vec<u8>>, redb::Err
 }
 
 /// Stores a value of [`META`].
-pub fn set_meta(database: &Database, key: &str, value: &[u8]) -> Result<(), redb::Error> {
+pub(crate) fn set_meta(database: &Database, key: &str, value: &[u8]) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     transaction.open_table(META)?.insert(key, value)?;
     Ok(transaction.commit()?)
 }
 
 /// Returns the lowest stored height at or above `from`.
-pub fn first_from(database: &Database, from: Height) -> Result<Option<Height>, redb::Error> {
+pub(crate) fn first_from(database: &Database, from: Height) -> Result<Option<Height>, redb::Error> {
     let row = database.begin_read()?.open_table(BLOCKS)?.range(from.0..)?.next().transpose()?;
     Ok(row.map(|(height, _)| Height(height.value())))
 }
@@ -84,7 +84,7 @@ pub fn len(database: &Database) -> Result<u64, redb::Error> {
 }
 
 /// Removes the blocks below `end`.
-pub fn remove_below(database: &Database, end: Height) -> Result<(), redb::Error> {
+pub(crate) fn remove_below(database: &Database, end: Height) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     transaction.open_table(BLOCKS)?.retain_in(..end.0, |_, _| false)?;
     Ok(transaction.commit()?)

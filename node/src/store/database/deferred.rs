@@ -38,7 +38,7 @@ impl Deferred {
     }
 
     /// Queues all writes from now on, or none.
-    pub fn defer(&self, is_deferring: bool) {
+    pub(crate) fn defer(&self, is_deferring: bool) {
         lock(&self.queue).is_deferring = is_deferring;
     }
 

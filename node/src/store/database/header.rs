@@ -42,7 +42,7 @@ impl Header {
     }
 
     /// Returns whether the pages of the primary commit are known to have been written.
-    pub const fn is_two_phase(&self) -> bool {
+    pub(crate) const fn is_two_phase(&self) -> bool {
         self.0[FLAGS] & TWO_PHASE != 0
     }
 

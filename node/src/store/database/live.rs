@@ -79,7 +79,7 @@ impl LiveFile {
     }
 
     /// Copies one commit into a new file, and syncs it.
-    pub fn copy_to(&self, path: &Path) -> Result<(), StoreError> {
+    pub(crate) fn copy_to(&self, path: &Path) -> Result<(), StoreError> {
         let _work = LongWork::begin(&format!("copying {}", self.file));
         let created = File::create_new(path).map_err(failed("create", path))?;
         let copy = self.file.tried(|| FileBackend::new(created))?;

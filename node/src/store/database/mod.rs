@@ -19,7 +19,7 @@ pub(super) use steps::{STEP_ROWS, SteppedWrite};
 use super::file_lock::FileLock;
 use super::rename::rename_durably;
 use super::{LongWork, StoreError, StoreFile};
-use crate::bounds::{BLOCKS_CACHE_BYTES, LEDGER_CACHE_BYTES};
+use crate::bounds::BLOCKS_CACHE_BYTES;
 use crate::platform::link_target;
 use checked::Checked;
 use deferred::Deferred;
@@ -33,12 +33,14 @@ use std::sync::{Arc, OnceLock};
 
 /// A position far beyond all data. Its lock still conflicts with one of the whole file.
 const UNUSED_BYTE: Bound<u64> = Bound::Included(1 << 62);
+/// Size of the ledger's page cache, in bytes. Misses are served by the system's file cache.
+const LEDGER_CACHE_BYTES: usize = 64 * 1024 * 1024;
 
 /// Begins a write transaction whose commit is on the disk when it returns.
 ///
 /// Quick-repair commits in two phases and saves the allocator's state, 128 KiB for each GiB of the
 /// file. Reopening after a kill then takes milliseconds instead of a walk over all pages.
-pub fn durable_write(database: &Database) -> Result<WriteTransaction, redb::Error> {
+pub(crate) fn durable_write(database: &Database) -> Result<WriteTransaction, redb::Error> {
     let mut transaction = database.begin_write()?;
     transaction.set_durability(Durability::Immediate)?;
     transaction.set_quick_repair(true);
@@ -73,7 +75,7 @@ impl DatabaseFile {
     ///
     /// # Errors
     /// The file is damaged, or the disk failed.
-    pub fn look_at(file: StoreFile, dir: &Path) -> Result<Option<Self>, StoreError> {
+    pub(crate) fn look_at(file: StoreFile, dir: &Path) -> Result<Option<Self>, StoreError> {
         Scratch::open(&dir.join(file.name()))?.map(|disk| Self::on(file, disk)).transpose()
     }
 
@@ -160,7 +162,7 @@ impl DatabaseFile {
     }
 
     /// Returns unused space to the file system.
-    pub fn shrink(&mut self) -> Result<(), StoreError> {
+    pub(crate) fn shrink(&mut self) -> Result<(), StoreError> {
         let _work = LongWork::begin(&format!("compacting {}", self.file));
         self.file.tried(|| {
             self.compact()?;

@@ -50,7 +50,7 @@ impl Pointer {
     }
 
     /// Returns the two lists of tables that a slot of the header names.
-    pub fn of_slot(slot: &[u8]) -> [Option<Self>; 2] {
+    pub(crate) fn of_slot(slot: &[u8]) -> [Option<Self>; 2] {
         let shape = Shape { key: None, value: None, lists_tables: true };
         [(1, 8), (2, 40)].map(|(flag, root)| if is_set(slot, flag) { Self::root(slot, root, shape) } else { None })
     }
@@ -67,7 +67,7 @@ impl Pointer {
     }
 
     /// Returns the root of the table that a row of a list of tables describes, unless it is empty.
-    pub fn of_table(row: &[u8]) -> Option<Self> {
+    pub(crate) fn of_table(row: &[u8]) -> Option<Self> {
         let width = |at| if is_set(row, at) { number(row, at + 1) } else { None };
         let shape = Shape { key: width(42), value: width(47), lists_tables: false };
         if is_set(row, 9) { Self::root(row, 10, shape) } else { None }
@@ -108,14 +108,14 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the page below a branch that would hold `key`. The table's keys must be `u64`.
-    pub fn child_for(self, key: u64) -> Option<Pointer> {
+    pub(crate) fn child_for(self, key: u64) -> Option<Pointer> {
         let keys = 8 + 24 * (self.count() + 1);
         let is_below = |at: &usize| field(self.bytes, keys + 8 * at).map(u64::from_le_bytes) < Some(key);
         self.children().nth((0..self.count()).take_while(is_below).count())
     }
 
     /// Returns all pages that this one names: those below a branch, or the roots of tables.
-    pub fn pointers(self) -> impl Iterator<Item = Pointer> {
+    pub(crate) fn pointers(self) -> impl Iterator<Item = Pointer> {
         let tables = self.rows().take_while(move |_| self.shape.lists_tables);
         self.children().chain(tables.filter_map(|(_, row)| Pointer::of_table(row)))
     }

@@ -22,7 +22,7 @@ fn is_intact(disk: &dyn StorageBackend, tree: Pointer) -> bool {
 }
 
 /// Visits the intact rows of a table in order. Reads the commit that has more of them.
-pub fn salvage<E>(disk: &dyn StorageBackend, table: &str, visit: Visit<'_, E>) -> Result<(), E> {
+pub(crate) fn salvage<E>(disk: &dyn StorageBackend, table: &str, visit: Visit<'_, E>) -> Result<(), E> {
     let Some(header) = Header::read(disk) else { return Ok(()) };
     let count = |header| {
         let mut count = 0_u64;
@@ -49,7 +49,7 @@ pub fn rows<E>(disk: &dyn StorageBackend, header: Header, table: &str, visit: Vi
 pub struct WrongPage;
 
 /// Returns the root of a table, unless the table is missing or empty.
-pub fn root_of(disk: &dyn StorageBackend, header: Header, table: &str) -> Result<Option<Pointer>, WrongPage> {
+pub(crate) fn root_of(disk: &dyn StorageBackend, header: Header, table: &str) -> Result<Option<Pointer>, WrongPage> {
     let [Some(tables), _] = header.roots() else { return Ok(None) };
     let mut root = None;
     let Ok(is_intact) = walk::<Infallible>(disk, tables, &mut |name, row| {

@@ -11,29 +11,29 @@ use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::rules::RuleSet;
 
 /// Highest version of `blocks.redb`: blocks may have the entries of groups (U-7).
-pub const BLOCKS_VERSION: u32 = 13;
+pub(crate) const BLOCKS_VERSION: u32 = 13;
 /// Version of `blocks.redb` from which new blocks go to the segments in `blocks/` (D-26).
-pub const BLOCKS_VERSION_SEGMENTS: u32 = 12;
+pub(crate) const BLOCKS_VERSION_SEGMENTS: u32 = 12;
 /// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs
 /// open the file for as long as they can validate it (U-7).
-pub const BLOCKS_VERSION_RULES_1: u32 = 9;
+pub(crate) const BLOCKS_VERSION_RULES_1: u32 = 9;
 const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
 /// Highest version of `ledger.redb`: its indexes have levels (D-34).
-pub const LEDGER_VERSION: u32 = 11;
+pub(crate) const LEDGER_VERSION: u32 = 11;
 /// Version of a `ledger.redb` whose indexes are single tables. It stays until the operator migrates it, so that older
 /// programs still open the file.
-pub const LEDGER_VERSION_FLAT: u32 = 10;
+pub(crate) const LEDGER_VERSION_FLAT: u32 = 10;
 /// Layout version of journals and vote histories.
-pub const JOURNAL_VERSION: u32 = 9;
+pub(crate) const JOURNAL_VERSION: u32 = 9;
 /// Version of a journal or vote history that has held the entry of a group (U-7).
-pub const JOURNAL_VERSION_GROUPS: u32 = 10;
+pub(crate) const JOURNAL_VERSION_GROUPS: u32 = 10;
 
 /// The table of single values in both databases.
 pub const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
 /// Key in [`META`]: version of the layout, 4 bytes little-endian.
-pub const META_SCHEMA: &str = "schema";
+pub(crate) const META_SCHEMA: &str = "schema";
 /// Key in [`META`]: the genesis hash.
-pub const META_GENESIS: &str = "genesis";
+pub(crate) const META_GENESIS: &str = "genesis";
 
 /// The layout of a database, compared with those that this program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl StoreFile {
 
 /// Returns the layout of a database, which must belong to this network and not have a later
 /// version.
-pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
+pub(crate) fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> Result<Layout, StoreError> {
     let Some((version, found)) = network_of(file, database)? else { return Ok(Layout::None) };
     let is_current = (file.first_version()..=file.version()).contains(&version);
     match (is_current, found == network) {
@@ -86,7 +86,7 @@ pub fn layout_of(file: StoreFile, database: &Database, network: GenesisHash) -> 
 }
 
 /// Returns the version of a database and its network; `None` if it is new.
-pub fn network_of(file: StoreFile, database: &Database) -> Result<Option<(u32, GenesisHash)>, StoreError> {
+pub(crate) fn network_of(file: StoreFile, database: &Database) -> Result<Option<(u32, GenesisHash)>, StoreError> {
     let Some([schema, genesis]) = file.read(|| read_network(database))? else { return Ok(None) };
     let schema = <[u8; 4]>::try_from(schema.as_slice());
     let genesis = <[u8; 32]>::try_from(genesis.as_slice());
@@ -107,19 +107,23 @@ fn read_network(database: &Database) -> Result<Option<[Vec<u8>; 2]>, redb::Error
 }
 
 /// Writes a database's network and layout version.
-pub fn write_network(transaction: &WriteTransaction, version: u32, network: GenesisHash) -> Result<(), redb::Error> {
+pub(crate) fn write_network(
+    transaction: &WriteTransaction,
+    version: u32,
+    network: GenesisHash,
+) -> Result<(), redb::Error> {
     write_version(transaction, version)?;
     transaction.open_table(META)?.insert(META_GENESIS, network.0.as_slice())?;
     Ok(())
 }
 
 /// Returns the rules after a stored block.
-pub fn rules_after(block: &CommittedBlock) -> Result<RuleSet, StoreError> {
+pub(crate) fn rules_after(block: &CommittedBlock) -> Result<RuleSet, StoreError> {
     RuleSet::after(&block.block.coinbase).ok_or(StoreFile::Blocks.other_version(BLOCKS_VERSION + 1))
 }
 
 /// Raises a database's version to at least `version`.
-pub fn raise_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
+pub(crate) fn raise_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
     if version_in(&transaction.open_table(META)?)? < Some(version) {
         write_version(transaction, version)
     } else {
@@ -128,7 +132,7 @@ pub fn raise_version(transaction: &WriteTransaction, version: u32) -> Result<(),
 }
 
 /// Returns whether the ledger with this table `meta` may have levels in its indexes (D-34).
-pub fn has_levels(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<bool, redb::Error> {
+pub(crate) fn has_levels(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<bool, redb::Error> {
     Ok(version_in(meta)? > Some(LEDGER_VERSION_FLAT))
 }
 

@@ -10,7 +10,7 @@ use redb::{Durability, WriteTransaction};
 use std::ops::Deref;
 
 /// Number of rows that end a step. Each can dirty three pages, and half of the cache is for those.
-pub const STEP_ROWS: usize = 2_048;
+pub(crate) const STEP_ROWS: usize = 2_048;
 
 /// A write that is under way. Read transactions that begin meanwhile see its finished steps.
 pub struct SteppedWrite<'a> {
@@ -28,7 +28,7 @@ impl<'a> SteppedWrite<'a> {
     }
 
     /// Calls `write` with all `rows`, a part at a time.
-    pub fn in_steps<T>(
+    pub(crate) fn in_steps<T>(
         &mut self,
         rows: &[T],
         mut write: impl FnMut(&WriteTransaction, &[T]) -> Result<(), redb::Error>,

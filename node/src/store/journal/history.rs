@@ -34,7 +34,7 @@ impl Voted {
     }
 
     /// Returns the key's latest votes after `records`, or `None` if it has never voted.
-    pub fn after_all(before: Option<Self>, records: &[Record], key: &PublicKey) -> Option<Self> {
+    pub(crate) fn after_all(before: Option<Self>, records: &[Record], key: &PublicKey) -> Option<Self> {
         let start = before.unwrap_or_default();
         let voted = records.iter().fold(start, |voted, record| voted.after(record, key));
         let is_first = || records.iter().any(|record| is_own_vote(record, key));

@@ -88,7 +88,7 @@ impl Backlog {
     }
 
     /// Lets the writer go on, because the node stops.
-    pub fn release_writer(&self) {
+    pub(crate) fn release_writer(&self) {
         self.enter(Phase::Draining);
     }
 

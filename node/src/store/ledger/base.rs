@@ -55,7 +55,7 @@ pub struct EarlierRun {
 }
 
 /// Returns the height of the block to which a stored path leads.
-pub fn first_of(path: &[SignedHeader]) -> Height {
+pub(crate) fn first_of(path: &[SignedHeader]) -> Height {
     path.last().map_or(Height(1), |last| last.header.height)
 }
 
@@ -132,7 +132,7 @@ impl Base {
     }
 
     /// Returns the header path to the first block of the run that contains `height`.
-    pub fn path_below(&self, height: Height) -> Result<Vec<SignedHeader>, redb::Error> {
+    pub(crate) fn path_below(&self, height: Height) -> Result<Vec<SignedHeader>, redb::Error> {
         match self.earlier()?.into_iter().find(|run| height <= run.last) {
             Some(run) => Ok(run.path),
             None => self.path(),
@@ -159,7 +159,7 @@ impl Base {
     }
 
     /// Estimates the size of the index rows that pruning removes with their blocks, in bytes.
-    pub fn block_rows_bytes(&self) -> u64 {
+    pub(crate) fn block_rows_bytes(&self) -> u64 {
         // Multiply each table's rows by its key and value sizes. A typical payment's summary has 80 bytes.
         let content_bytes = self.transactions.rows * (32 + 12)
             + self.owner_transactions.rows * (32 + 32)
@@ -171,7 +171,7 @@ impl Base {
     }
 
     /// Returns the height up to which the table `memos` is complete.
-    pub fn memos_end(&self) -> Result<Height, redb::Error> {
+    pub(crate) fn memos_end(&self) -> Result<Height, redb::Error> {
         height_in(&self.meta, META_MEMOS)
     }
 
@@ -182,20 +182,20 @@ impl Base {
     }
 
     /// Returns whether the indexes are single tables, and so large that levels would save much (D-34).
-    pub fn should_migrate(&self) -> bool {
+    pub(crate) fn should_migrate(&self) -> bool {
         let rows = self.owner_utxos.rows + self.transactions.rows + self.owner_transactions.rows;
         !self.has_levels && rows >= FLAT_ROWS_MAX
     }
 
     /// Returns the undo data of the checkpoint's block, if it has any.
-    pub fn undo(&self) -> Result<Option<Undo>, redb::Error> {
+    pub(crate) fn undo(&self) -> Result<Option<Undo>, redb::Error> {
         // Ignore undo data that belongs to another block. An earlier release, or the loading of a snapshot, changes the
         // ledger's height without updating this row.
         Ok(self.value::<Undo>(META_UNDO)?.filter(|undo| undo.state.height.next() == self.height()))
     }
 
     /// Returns whether pruning has left most of the file unused.
-    pub fn is_sparse(&self) -> Result<bool, redb::Error> {
+    pub(crate) fn is_sparse(&self) -> Result<bool, redb::Error> {
         Ok(self.meta.get(META_SPARSE)?.is_some())
     }
 
@@ -256,7 +256,7 @@ impl Base {
     }
 
     /// Returns the error for blocks that do not belong to this ledger.
-    pub fn block_gone(&self) -> StoreError {
+    pub(crate) fn block_gone(&self) -> StoreError {
         StoreFile::Blocks.corrupt(format!(
             "it does not have block {} ({}), which ledger.redb was built from: \
              the files are from different points in time",
@@ -339,7 +339,7 @@ impl Base {
     }
 
     /// Returns the transactions of an owner below `before`, newest first.
-    pub fn transactions_of(
+    pub(crate) fn transactions_of(
         &self,
         owner: &Owner,
         before: Option<(Height, u32)>,
@@ -357,7 +357,12 @@ impl Base {
     }
 
     /// Returns the transaction at a place in the chain, if it involves `owner`.
-    pub fn transaction_of(&self, owner: &Owner, height: Height, position: u32) -> Result<Option<Txid>, redb::Error> {
+    pub(crate) fn transaction_of(
+        &self,
+        owner: &Owner,
+        height: Height,
+        position: u32,
+    ) -> Result<Option<Txid>, redb::Error> {
         let row = self.owner_transactions.get(&owner_transaction_key(owner, height, position))?;
         Ok(row.map(|txid| Txid(*txid.value())))
     }
@@ -383,12 +388,12 @@ impl Base {
     }
 
     /// Returns whether the table `memos` has a key.
-    pub fn has_memo_key(&self, key: &[u8; 32]) -> Result<bool, redb::Error> {
+    pub(crate) fn has_memo_key(&self, key: &[u8; 32]) -> Result<bool, redb::Error> {
         Ok(self.memos.get(key)?.is_some())
     }
 
     /// Returns the heights and positions in a range of the table `memos`, newest first.
-    pub fn memo_places(
+    pub(crate) fn memo_places(
         &self,
         keys: Range<&[u8; 32]>,
     ) -> Result<impl Iterator<Item = Result<(Height, u32), redb::Error>>, redb::Error> {

@@ -60,7 +60,7 @@ pub fn write(transaction: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Resul
 }
 
 /// Returns whether the block that led to `state` has closed an epoch.
-pub fn has_closed_epoch(state: &ChainState) -> bool {
+pub(crate) fn has_closed_epoch(state: &ChainState) -> bool {
     state.epoch_start == state.height.next()
 }
 
@@ -83,13 +83,17 @@ pub fn write_genesis(
 }
 
 /// Writes what a start needs of the checkpoint's block.
-pub fn write_commit(transaction: &WriteTransaction, commit: &Commit, state: &ChainState) -> Result<(), redb::Error> {
+pub(crate) fn write_commit(
+    transaction: &WriteTransaction,
+    commit: &Commit,
+    state: &ChainState,
+) -> Result<(), redb::Error> {
     transaction.open_table(META)?.insert(META_COMMIT, encode(&(commit, state.rules.number())).as_slice())?;
     Ok(())
 }
 
 /// Inserts new outputs. Each table gets them in its own order, which fills its pages.
-pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
+pub(crate) fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
     let mut outputs: Vec<_> = outputs.iter().collect();
     outputs.sort_unstable_by_key(|(outpoint, _)| *outpoint);
     let mut utxos = transaction.open_table(UTXOS)?;
@@ -106,7 +110,7 @@ pub fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -
 }
 
 /// Writes the initial state of a ledger that has no earlier blocks.
-pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result<(), redb::Error> {
+pub(crate) fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result<(), redb::Error> {
     transaction.open_table(TRANSACTIONS)?;
     transaction.open_table(OWNER_TRANSACTIONS)?;
     transaction.open_table(MEMOS)?;
@@ -117,7 +121,7 @@ pub fn write_first(transaction: &WriteTransaction, state: &ChainState) -> Result
 }
 
 /// Returns the net changes of consecutive blocks to the UTXO set, sorted by outpoint.
-pub fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
+pub(crate) fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
     let deltas = || layers.iter().map(|layer| layer.changes().delta());
     let mut changes = Vec::with_capacity(deltas().map(|delta| delta.spent.len() + delta.created.len()).sum());
     for delta in deltas() {

@@ -41,7 +41,7 @@ fn hash(key: &impl Hash) -> u64 {
 }
 
 /// Returns the first change that `blocks` make to an output: `Some(None)` if it is spent, and `None` if none touches it.
-pub fn first_change<'a>(blocks: impl Iterator<Item = &'a Changes>, outpoint: &OutPoint) -> Option<Option<Utxo>> {
+pub(crate) fn first_change<'a>(blocks: impl Iterator<Item = &'a Changes>, outpoint: &OutPoint) -> Option<Option<Utxo>> {
     let hash = hash(outpoint);
     let mut found = blocks.filter_map(|changes| Some((changes, changes.find_hashed(hash, outpoint)?)));
     found.next().map(|(changes, position)| changes.delta.created.get(position as usize).map(|(_, utxo)| *utxo))
@@ -183,7 +183,7 @@ impl Layer {
     }
 
     /// Builds a layer that cannot be searched by owner or memo, and must not be written. That saves most of its memory.
-    pub fn without_indexes(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
+    pub(crate) fn without_indexes(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
         Self {
             changes,
             owners: HashMap::new(),
@@ -205,7 +205,7 @@ impl Layer {
         self.owners.get(owner)
     }
 
-    pub fn memo_keys(&self) -> &[[u8; 32]] {
+    pub(crate) fn memo_keys(&self) -> &[[u8; 32]] {
         &self.memo_keys
     }
 

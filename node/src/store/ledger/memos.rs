@@ -21,7 +21,7 @@ const MEMO_BATCH_BLOCKS: usize = 4_096;
 const MEMO_BATCH_ROWS: usize = 16_384;
 
 /// Returns a block's keys in order: one for each signer and payee of a transaction with a memo.
-pub fn keys_of(block: &Block) -> Vec<[u8; 32]> {
+pub(crate) fn keys_of(block: &Block) -> Vec<[u8; 32]> {
     let bodies = std::iter::once(&block.coinbase).chain(block.transactions.iter().map(|transfer| &transfer.body));
     let mut keys = Vec::new();
     for (position, body) in (0..).zip(bodies).filter(|(_, body)| !body.memo.is_empty()) {

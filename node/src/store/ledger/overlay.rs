@@ -38,7 +38,7 @@ impl Overlay {
     }
 
     /// Returns this overlay on a later snapshot, dropping the layers that the snapshot covers.
-    pub fn rebased(&self, base: &Arc<Base>) -> Self {
+    pub(crate) fn rebased(&self, base: &Arc<Base>) -> Self {
         let (covered, layers): (Vec<_>, Vec<_>) =
             self.layers.iter().cloned().partition(|layer| layer.changes().height() <= base.height());
         base.totals.carry(&self.base.totals, &covered);
@@ -177,7 +177,7 @@ impl Overlay {
     }
 
     /// Returns up to `limit` transactions of an owner below `before`, newest first.
-    pub fn transactions_of(
+    pub(crate) fn transactions_of(
         &self,
         owner: &Owner,
         before: Option<(Height, u32)>,
@@ -202,7 +202,7 @@ impl Overlay {
 
     /// Returns up to `limit` transactions of an owner with a memo, from height `lowest` to below
     /// `before`, newest first. The index must be complete (D-29).
-    pub fn transactions_with_memo(
+    pub(crate) fn transactions_with_memo(
         &self,
         owner: &Owner,
         memo: &[u8],

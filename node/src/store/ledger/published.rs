@@ -73,7 +73,7 @@ impl Published {
     }
 
     /// Like [`checkpoint`](Self::checkpoint), but ends with the layer that brings it to `rows`.
-    pub fn checkpoint_rows(&self, rows: usize) -> Result<(), StoreError> {
+    pub(crate) fn checkpoint_rows(&self, rows: usize) -> Result<(), StoreError> {
         let alone = lock(&self.checkpoint);
         let overlay = self.overlay().oldest(rows);
         if overlay.layers().is_empty() {

@@ -21,7 +21,7 @@ use timecoin_protocol::transaction::{OutPoint, Utxo};
 const REPLAY_FILL_MAX: f64 = 1.5;
 
 /// Brings a ledger file up to the last of `blocks`. Returns it with the final state.
-pub fn bring_up(
+pub(crate) fn bring_up(
     database: DatabaseFile,
     base: Base,
     blocks: &Arc<BlockStore>,
@@ -66,7 +66,7 @@ pub fn replay(base: Base, blocks: &BlockStore, params: &Params) -> Result<(Overl
 }
 
 /// Continues a [`replay`] as long as `has_room` says so.
-pub fn replay_while(
+pub(crate) fn replay_while(
     mut ledger: Overlay,
     mut state: ChainState,
     blocks: &BlockStore,

@@ -12,7 +12,6 @@ use super::base::Base;
 use super::index::{self, Order, View};
 use super::published::Published;
 use super::tables::{META_BEGIN, META_SPARSE, place_key, place_of_key};
-use crate::bounds::PRUNED_TRANSACTIONS;
 use crate::store::database::schema::META;
 use crate::store::{StoreError, StoreFile};
 use redb::Value;
@@ -32,6 +31,8 @@ const MARKER_RANGES: u64 = 4_096;
 const READ_ROWS: usize = 262_144;
 /// Number of rows that one write removes.
 const ERASED_ROWS: usize = 8 * PRUNED_TRANSACTIONS;
+/// Size of a batch in which pruning removes index rows, in transactions of eight rows. Checkpoints wait meanwhile.
+const PRUNED_TRANSACTIONS: usize = 4_096;
 
 /// Removes the rows of the blocks below `first`, if they are worth it.
 pub fn sweep(published: &Published, first: Height, stopped: &AtomicBool) -> Result<(), StoreError> {
@@ -39,7 +40,7 @@ pub fn sweep(published: &Published, first: Height, stopped: &AtomicBool) -> Resu
 }
 
 /// Removes the rows of the blocks below `first`, however few those blocks are.
-pub fn sweep_waiting(published: &Published, first: Height, stopped: &AtomicBool) -> Result<(), StoreError> {
+pub(crate) fn sweep_waiting(published: &Published, first: Height, stopped: &AtomicBool) -> Result<(), StoreError> {
     sweep_if(published, first, stopped, |_, _| true)
 }
 
@@ -145,7 +146,9 @@ impl Sweep<'_> {
                         return Ok(false);
                     }
                     let (key, value) = row?;
-                    obsolete.extend(is_obsolete(&key, value.value()).then_some(key));
+                    if is_obsolete(&key, value.value()) {
+                        obsolete.push(key);
+                    }
                     end = Some(key);
                 }
                 Ok::<_, redb::Error>(true)

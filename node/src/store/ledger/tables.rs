@@ -20,43 +20,43 @@ pub const OWNER_UTXOS: TableDefinition<'static, &[u8; 64], &[u8]> = TableDefinit
 /// Txid → height and position in the block.
 pub const TRANSACTIONS: TableDefinition<'static, &[u8; 32], Place> = TableDefinition::new("transactions");
 /// Owner ‖ height ‖ position → txid.
-pub const OWNER_TRANSACTIONS: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
+pub(crate) const OWNER_TRANSACTIONS: TableDefinition<'static, &[u8; 32], &[u8; 32]> = TableDefinition::new("history");
 /// Hash of owner and memo ‖ height ‖ position. A ledger of an earlier program may lack this table.
 pub const MEMOS: TableDefinition<'static, &[u8; 32], ()> = TableDefinition::new("memos");
 /// Height ‖ position → canonical `Summary`. Earlier programs write no rows here.
-pub const SUMMARIES: TableDefinition<'static, &[u8; 12], &[u8]> = TableDefinition::new("summaries");
+pub(crate) const SUMMARIES: TableDefinition<'static, &[u8; 12], &[u8]> = TableDefinition::new("summaries");
 /// Block hash → height.
 pub const BLOCK_HASHES: TableDefinition<'static, &[u8; 32], u64> = TableDefinition::new("block_hashes");
 
 /// Epoch → height of its first block, and hash of its validator set (V-1).
 pub const EPOCHS: TableDefinition<'static, u64, (u64, &[u8; 32])> = TableDefinition::new("epochs");
 /// Hash of a validator set → canonical `ValidatorSet`, shared between epochs.
-pub const VALIDATOR_SETS: TableDefinition<'static, &[u8; 32], &[u8]> = TableDefinition::new("validator_sets");
+pub(crate) const VALIDATOR_SETS: TableDefinition<'static, &[u8; 32], &[u8]> = TableDefinition::new("validator_sets");
 
 /// Key in `meta`: canonical `ChainState` of the checkpoint.
-pub const META_STATE: &str = "state";
+pub(crate) const META_STATE: &str = "state";
 /// Key in `meta`: the height of the last snapshot that the ledger took, or up to which pruning has removed the markers;
 /// u64 little-endian. The indexes cover later blocks.
-pub const META_BEGIN: &str = "begin";
+pub(crate) const META_BEGIN: &str = "begin";
 /// Key in `meta`, if early blocks are missing: the header path from the genesis
 /// validators to the first stored block.
-pub const META_PATH: &str = "path";
+pub(crate) const META_PATH: &str = "path";
 /// Key in `meta`: the commit of the checkpoint's block and the number of the rules after it, so that
 /// a node starts even if that block is damaged. Earlier releases do not update it.
-pub const META_COMMIT: &str = "commit";
+pub(crate) const META_COMMIT: &str = "commit";
 /// Key in `meta`: the runs of blocks that were kept when a snapshot replaced the outputs.
-pub const META_EARLIER: &str = "earlier";
+pub(crate) const META_EARLIER: &str = "earlier";
 /// Key in `meta`: the height up to which [`MEMOS`] is complete. Earlier releases do not update it.
-pub const META_MEMOS: &str = "memos";
+pub(crate) const META_MEMOS: &str = "memos";
 /// Key in `meta`: the first and the last height of the latest run of blocks that have their [`SUMMARIES`].
-pub const META_SUMMARIES: &str = "summaries";
+pub(crate) const META_SUMMARIES: &str = "summaries";
 /// Key in `meta`, if the checkpoint closes an epoch: canonical `Undo`. Earlier releases do not update it.
-pub const META_UNDO: &str = "undo";
+pub(crate) const META_UNDO: &str = "undo";
 /// Key in `meta`, present if pruning has freed so much that the next start compacts the file.
-pub const META_SPARSE: &str = "sparse";
+pub(crate) const META_SPARSE: &str = "sparse";
 
 /// Size that no stored block exceeds, in bytes.
-pub const ROW_BYTES_MAX: usize = 31 * 1024 * 1024;
+pub(crate) const ROW_BYTES_MAX: usize = 31 * 1024 * 1024;
 /// Size up to which every valid row keeps to the limits of a message (W-3), in bytes.
 const SHORT_ROW_BYTES_MAX: usize = 1024 * 1024;
 
@@ -78,7 +78,7 @@ pub fn decode<T: Encode + Decode<()>>(bytes: &[u8]) -> Result<T, redb::Error> {
 }
 
 /// Encodes a [`UTXOS`] key, which sorts like its outpoint.
-pub fn outpoint_key(outpoint: &OutPoint) -> [u8; 36] {
+pub(crate) fn outpoint_key(outpoint: &OutPoint) -> [u8; 36] {
     joined([&outpoint.txid.0, &outpoint.index.to_be_bytes(), &[]])
 }
 
@@ -139,36 +139,36 @@ impl Rank {
 }
 
 /// Encodes an [`OWNER_UTXOS`] key, which sorts by owner, then rank.
-pub fn owner_key(owner: &Owner, rank: &Rank) -> [u8; 64] {
+pub(crate) fn owner_key(owner: &Owner, rank: &Rank) -> [u8; 64] {
     // Invert the bits, so that larger amounts sort first.
     joined([&owner.0, &(!rank.amount.0.0).to_be_bytes(), &outpoint_key(&rank.outpoint)])
 }
 
 /// Returns the outpoint of a key of [`OWNER_UTXOS`].
-pub fn outpoint_of(key: &[u8; 64]) -> OutPoint {
+pub(crate) fn outpoint_of(key: &[u8; 64]) -> OutPoint {
     let (_, key) = key.split_at(28);
     outpoint(&joined([key, &[], &[]]))
 }
 
 /// Encodes a [`OWNER_TRANSACTIONS`] key, which sorts by owner, then height and position.
-pub fn owner_transaction_key(owner: &Owner, height: Height, position: u32) -> [u8; 32] {
+pub(crate) fn owner_transaction_key(owner: &Owner, height: Height, position: u32) -> [u8; 32] {
     joined([&owner.0, &height.0.to_be_bytes(), &position.to_be_bytes()])
 }
 
 /// Encodes a [`SUMMARIES`] key, which sorts by height and position.
-pub fn place_key(height: Height, position: u32) -> [u8; 12] {
+pub(crate) fn place_key(height: Height, position: u32) -> [u8; 12] {
     joined([&height.0.to_be_bytes(), &position.to_be_bytes(), &[]])
 }
 
 /// Encodes a [`MEMOS`] key. The keys of one owner and memo sort by height and position.
-pub fn memo_key(owner: &Owner, memo: &[u8], height: Height, position: u32) -> [u8; 32] {
+pub(crate) fn memo_key(owner: &Owner, memo: &[u8], height: Height, position: u32) -> [u8; 32] {
     let hash = blake3::Hasher::new().update(&owner.0).update(memo).finalize();
     let (start, _) = hash.as_bytes().split_at(20);
     joined([start, &height.0.to_be_bytes(), &position.to_be_bytes()])
 }
 
 /// Returns the height and position of a key of [`OWNER_TRANSACTIONS`] or [`MEMOS`].
-pub fn place_of_key(key: &[u8; 32]) -> (Height, u32) {
+pub(crate) fn place_of_key(key: &[u8; 32]) -> (Height, u32) {
     let (_, place) = key.split_at(20);
     let (height, position) = place.split_at(8);
     (Height(u64::from_be_bytes(joined([height, &[], &[]]))), u32::from_be_bytes(joined([position, &[], &[]])))

@@ -3,11 +3,13 @@
 //! A total is computed at its first use and then carried from checkpoint to checkpoint.
 
 use super::layer::Layer;
-use crate::bounds::TOTAL_OUTPUTS_MIN;
 use dashmap::DashMap;
 use std::sync::Arc;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::transaction::Utxo;
+
+/// Number of outputs from which an owner's total is cached: under 0.1 MB per million outputs.
+const TOTAL_OUTPUTS_MIN: u64 = 1_000;
 
 /// The number and sum of some outputs. It wraps around, so it can also hold a negative change.
 #[derive(Clone, Copy, Debug, Default)]

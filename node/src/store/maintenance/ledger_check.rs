@@ -16,7 +16,11 @@ use timecoin_protocol::transaction::Utxo;
 
 /// Checks the state and both tables of outputs against the header of the checkpoint's block, or
 /// against genesis.
-pub fn check_ledger(ledger: &Database, blocks: &BlockStore, genesis: &Genesis) -> Result<ChainState, StoreError> {
+pub(crate) fn check_ledger(
+    ledger: &Database,
+    blocks: &BlockStore,
+    genesis: &Genesis,
+) -> Result<ChainState, StoreError> {
     let file = StoreFile::Ledger;
     let base = Base::of(ledger)?;
     let (state, _) = base.resume(blocks)?;
@@ -63,7 +67,7 @@ fn owned(base: &Base, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
 }
 
 /// Checks that a block and its transactions are indexed, including by recipient and by memo.
-pub fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), StoreError> {
+pub(crate) fn check_indexes(ledger: &Overlay, block: &CommittedBlock) -> Result<(), StoreError> {
     let file = StoreFile::Ledger;
     let header = &block.block.header;
     let height = header.height;

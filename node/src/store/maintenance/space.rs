@@ -33,17 +33,12 @@ impl Maintenance {
         Ok(Some((before, size()?)))
     }
 
-    /// Removes the blocks from before the last `epochs` epochs, compacts both databases, and returns the
+    /// Removes the blocks beyond a limit, compacts both databases, and returns the
     /// removed heights. On a full disk, the reserve and the snapshots for other nodes go first.
     ///
     /// # Errors
     /// The files are of another network or damaged, or the disk failed.
-    pub fn prune(&self, genesis: &Genesis, epochs: u64) -> Result<Heights, StoreError> {
-        self.prune_within(genesis, Retention::Epochs(epochs))
-    }
-
-    /// Like [`prune`](Self::prune), with any limit on old blocks.
-    pub(crate) fn prune_within(&self, genesis: &Genesis, retention: Retention) -> Result<Heights, StoreError> {
+    pub fn prune(&self, genesis: &Genesis, retention: Retention) -> Result<Heights, StoreError> {
         let dir = self.lock.dir();
         self.lock.check_writable()?;
         adoption::remove_parts(dir)?;
@@ -64,7 +59,7 @@ impl Maintenance {
         let before = blocks.kept();
         let chain = ChainReader::new(Arc::new(Published::new(database, base)), Arc::clone(&blocks), None);
         let work = LongWork::begin("removing old blocks");
-        KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune_within(retention, Some(dir))?;
+        KeptSnapshots::new(Arc::new(chain), Arc::new(genesis.clone())).prune(retention, Some(dir))?;
         drop(work);
         // Compact even if nothing was pruned: an interrupted run may have removed blocks without freeing their space.
         blocks.files().shrink_table()?;

@@ -157,41 +157,13 @@ impl Store {
         Ok(opened)
     }
 
-    /// Opens storage on custom backends, such as simulated disks. Checkpoints run inside `publish`,
-    /// to keep runs deterministic. All blocks stay in the one backend.
+    /// Opens storage on custom backends, such as simulated disks, with the vote history of any `owner` as the journal.
+    /// Checkpoints run inside `publish`, to keep runs deterministic. Without a `folder` in place of `blocks/`, all blocks
+    /// stay in the one backend.
     ///
     /// # Errors
-    /// [`StoreError`] as from [`open`](Self::open), except for directory errors.
-    pub fn open_on<B: StorageBackend>(disks: Disks<B>, genesis: &Genesis) -> Result<Opened, StoreError> {
-        Self::open_on_with(disks, genesis, None)
-    }
-
-    /// Opens storage on custom backends, with the vote history of `owner` as the journal.
-    ///
-    /// # Errors
-    /// As from [`open_with`](Self::open_with), except for file errors.
-    pub fn open_on_with<B: StorageBackend>(
-        disks: Disks<B>,
-        genesis: &Genesis,
-        owner: Option<PublicKey>,
-    ) -> Result<Opened, StoreError> {
-        Self::open_on_parts(disks, None, genesis, owner)
-    }
-
-    /// Opens storage like [`open_on_with`](Self::open_on_with), with `folder` in place of `blocks/`.
-    ///
-    /// # Errors
-    /// As from [`open_on_with`](Self::open_on_with).
-    pub fn open_on_folder<B: StorageBackend>(
-        disks: Disks<B>,
-        folder: impl SegmentFolder,
-        genesis: &Genesis,
-        owner: Option<PublicKey>,
-    ) -> Result<Opened, StoreError> {
-        Self::open_on_parts(disks, Some(Box::new(folder)), genesis, owner)
-    }
-
-    fn open_on_parts<B: StorageBackend>(
+    /// As from [`open_with`](Self::open_with), except for errors of files and directories.
+    pub fn open_on<B: StorageBackend>(
         disks: Disks<B>,
         folder: Option<Box<dyn SegmentFolder>>,
         genesis: &Genesis,

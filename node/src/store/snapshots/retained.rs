@@ -175,16 +175,12 @@ impl KeptSnapshots {
         self.keep(height).map(|()| Some(height))
     }
 
-    /// Prunes blocks older than `epochs` epochs, while the node keeps running.
+    /// Prunes the blocks beyond a limit, while the node keeps running. With a budget, more go if the blocks fill their
+    /// disk in `dir`.
     ///
     /// # Errors
     /// Storage failed.
-    pub fn prune(&self, epochs: u64) -> Result<(), StoreError> {
-        self.prune_within(Retention::Epochs(epochs), None)
-    }
-
-    /// Prunes the blocks beyond a limit. With a budget, more go if the blocks fill their disk in `dir`.
-    pub(crate) fn prune_within(&self, retention: Retention, dir: Option<&Path>) -> Result<(), StoreError> {
+    pub fn prune(&self, retention: Retention, dir: Option<&Path>) -> Result<(), StoreError> {
         let epochs = match retention {
             Retention::Epochs(epochs) => epochs,
             Retention::Bytes(_) => EPOCHS_KEPT_MIN,

@@ -1,7 +1,7 @@
 //! Fetches the parts of one proven snapshot, from several peers at once.
 
 use super::{Fetcher, LOOK_INTERVAL, RETRY_PAUSE};
-use crate::bounds::{SNAPSHOT_PEERS_MAX, SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX, SNAPSHOTS_KEPT};
+use crate::bounds::{SNAPSHOT_PIECES_MAX, SNAPSHOT_SILENCE_MS_MAX, SNAPSHOTS_KEPT};
 use crate::network::Command;
 use crate::store::{DownloadFiles, KeptSnapshots, PartFile, SnapshotError};
 use crate::sync::parts::{Missing, Share};
@@ -24,12 +24,12 @@ use timecoin_protocol::wire::{Request, RequestKind, Response, SnapshotPiece, Sna
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// The released target of this module's log lines.
-const LOG_TARGET: &str = "timecoin_node::sync::fetch";
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval between the warnings of a finished download that waits for free space.
 const ROOM_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of peers that a snapshot is fetched from concurrently.
+const SNAPSHOT_PEERS_MAX: usize = 8;
 
 /// A snapshot download in progress.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Limits {
 
     /// Returns the limits after a download that has failed after `elapsed`. The link may be too slow for that many
     /// concurrent responses, or a part may really be that long.
-    pub fn after_failure(self, elapsed: Duration) -> Self {
+    pub(crate) fn after_failure(self, elapsed: Duration) -> Self {
         let part_time = if elapsed >= self.part_time { self.part_time.saturating_mul(2) } else { self.part_time };
         Self { peers: (self.peers / 2).max(1), part_time }
     }
@@ -103,7 +103,7 @@ impl Download {
             self.check_needed()?;
             if Instant::now() >= warn_at {
                 warn_at = Instant::now() + ROOM_WARNING_INTERVAL;
-                tracing::warn!(target: LOG_TARGET, %error, "the snapshot is fetched, and is loaded once you free some space");
+                tracing::warn!(%error, "the snapshot is fetched, and is loaded once you free some space");
             }
             sleep(RETRY_PAUSE).await;
         }
@@ -168,7 +168,7 @@ impl Download {
             if reported_at.elapsed() >= REPORT_INTERVAL {
                 reported_at = Instant::now();
                 let text = progress_text(&progress, begin.elapsed(), last_part_at.elapsed());
-                tracing::info!(target: LOG_TARGET, height = %progress.height, "{text}");
+                tracing::info!(height = %progress.height, "{text}");
             }
             let mut peers = self.fetcher.peers();
             peers.retain(|peer| !asked.contains(peer));
@@ -221,7 +221,7 @@ impl Download {
                 Ok(_) if is_last => share.finish(part),
                 Ok(copy) => *place = Some(copy),
                 Err(SnapshotError::Forged(error)) => {
-                    tracing::warn!(target: LOG_TARGET, %peer, %error, "a peer sent an invalid part of the snapshot");
+                    tracing::warn!(%peer, %error, "a peer sent an invalid part of the snapshot");
                     let _ = self.fetcher.commands.try_send(Command::Penalize(peer, Offence::InvalidAnswer));
                     return None;
                 }
@@ -229,7 +229,7 @@ impl Download {
                 // but we cannot tell: honest parts can be huge too, and a part can be checked only when it is complete.
                 // So stop fetching from the peer, but do not penalize it.
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, %peer, %error, "cannot store a peer's part of the snapshot");
+                    tracing::warn!(%peer, %error, "cannot store a peer's part of the snapshot");
                     return None;
                 }
             }

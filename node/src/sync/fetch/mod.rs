@@ -4,7 +4,6 @@
 mod download;
 
 use super::SnapshotRequests;
-use crate::bounds::{SNAPSHOT_ATTEMPTS_MAX, SNAPSHOT_OFFERS_MAX};
 use crate::clock::{Clock, date};
 use crate::masternodes::Directory;
 use crate::network::Command;
@@ -39,6 +38,11 @@ pub const BLOCKLESS_MAX: Duration = Duration::from_secs(60);
 /// Maximum time that a new node waits for a proven snapshot before it also asks for blocks. Peers could otherwise
 /// stall it by claiming a height and offering nothing.
 const OFFER_TIME: Duration = Duration::from_secs(3);
+/// Maximum number of peers asked at once for their latest snapshot. Each response contains a whole
+/// block.
+const SNAPSHOT_OFFERS_MAX: usize = 3;
+/// Number of failed snapshot attempts after which a new node fetches all blocks instead.
+const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
 
 /// Fetches a snapshot if this node is far behind.
 #[derive(Debug)]

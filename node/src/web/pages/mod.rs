@@ -44,7 +44,7 @@ static FILES: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Returns the routes of all pages.
-pub fn router(site: Arc<Site>) -> Router {
+pub(crate) fn router(site: Arc<Site>) -> Router {
     Router::new()
         .route("/", get(overview::show))
         .route("/block/{block}", get(block::show))

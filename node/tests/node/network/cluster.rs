@@ -24,7 +24,7 @@ pub const QUIC: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 
 /// Returns the settings of a node of the test network that listens on `listen`.
 pub fn config(listen: &str) -> NetworkConfig {
-    timecoin_node::open_files::allow_many(); // as `timed` does; a Mac begins with 256
+    timecoin_node::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
     let mut config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
     config.listen = vec![listen.parse().unwrap()];
     config

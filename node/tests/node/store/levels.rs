@@ -86,7 +86,7 @@ fn a_repair_never_raises_the_version_of_the_ledger_d_34() {
 fn a_power_failure_leaves_all_of_a_large_checkpoint_or_nothing_d_9() {
     let mut before = Chain::new();
     let disks = Disks { journal: Disk::default(), blocks: Disk::default(), ledger: Disk::default() };
-    let mut opened = Store::open_on(disks.clone(), &before.genesis).unwrap();
+    let mut opened = Store::open_on(disks.clone(), None, &before.genesis, None).unwrap();
     grow(&mut opened, &mut before, 1_000);
     opened.ledger.checkpoint().unwrap();
     drop(opened);
@@ -99,7 +99,7 @@ fn a_power_failure_leaves_all_of_a_large_checkpoint_or_nothing_d_9() {
     for operations in (0..).step_by(67) {
         let [journal, blocks, ledger] = images.clone().map(Disk::of);
         let disks = Disks { journal, blocks, ledger };
-        let mut opened = Store::open_on(disks.clone(), &before.genesis).unwrap();
+        let mut opened = Store::open_on(disks.clone(), None, &before.genesis, None).unwrap();
         opened.ledger.push(&grown.delta);
         opened.journal.append(&[Record::Block(grown.block.clone())]).unwrap();
         opened.ledger.publish().unwrap();
@@ -108,7 +108,7 @@ fn a_power_failure_leaves_all_of_a_large_checkpoint_or_nothing_d_9() {
         drop(opened);
 
         let ledger = disks.ledger.after_power_loss(|| luck.below(2) == 0);
-        let opened = Store::open_on(Disks { ledger, ..disks }, &before.genesis).unwrap();
+        let opened = Store::open_on(Disks { ledger, ..disks }, None, &before.genesis, None).unwrap();
         let expected = if is_written || opened.state.height == after.state.height { &after } else { &before };
         expected.assert_same(&opened.reader, &opened.ledger);
         if is_written {

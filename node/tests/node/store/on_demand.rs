@@ -2,6 +2,7 @@
 
 use super::support::solo::Solo;
 use std::sync::Arc;
+use timecoin_node::config::Retention;
 use timecoin_node::store::{KeptSnapshots, Maintenance, Store, Trust, import_snapshot};
 use timecoin_protocol::validator::Height;
 
@@ -34,7 +35,7 @@ fn a_pruned_node_has_a_snapshot_to_offer_at_every_height_of_an_epoch_d_21() {
         if round == 0 {
             assert_eq!(keep_one(), None, "it has all blocks");
         }
-        Maintenance::of(&dir, Some(history.path.clone())).unwrap().prune(&solo.genesis, 1).unwrap();
+        Maintenance::of(&dir, Some(history.path.clone())).unwrap().prune(&solo.genesis, Retention::Epochs(1)).unwrap();
         let height = keep_one().unwrap();
         assert_eq!(height, Height(tip - u64::from(closes)));
 

@@ -57,7 +57,7 @@ proptest! {
     ) {
         let mut chain = Chain::new();
         let disks = disks();
-        let mut opened = Store::open_on(disks.clone(), &chain.genesis).unwrap();
+        let mut opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
         disks.journal.fail_after(journal_operations);
         disks.blocks.fail_after(block_operations);
         disks.ledger.fail_after(ledger_operations);
@@ -71,7 +71,7 @@ proptest! {
             ledger: restored(&disks.ledger),
         };
         drop(opened);
-        let mut opened = Store::open_on(disks, &chain.genesis).unwrap();
+        let mut opened = Store::open_on(disks, None, &chain.genesis, None).unwrap();
 
         let (blocks, rounds): (Vec<_>, Vec<_>) =
             opened.records.iter().cloned().partition(|record| matches!(record, Record::Block(_)));
@@ -101,7 +101,7 @@ proptest! {
 fn a_failed_append_shows_and_releases_nothing() {
     let mut chain = Chain::new();
     let disks = disks();
-    let mut opened = Store::open_on(disks.clone(), &chain.genesis).unwrap();
+    let mut opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
     let before = chain.clone();
     let grown = chain.grow(3, 1);
     opened.ledger.push(&grown.delta);
@@ -126,19 +126,19 @@ fn votes_that_a_restart_finds_survive_although_their_sync_failed() {
     for (compacts, sync) in [(false, 0), (true, 0), (true, 1), (true, 2)] {
         let genesis = Chain::new().genesis;
         let disks = disks();
-        let mut opened = Store::open_on(disks.clone(), &genesis).unwrap();
+        let mut opened = Store::open_on(disks.clone(), None, &genesis, None).unwrap();
         opened.journal.append(&turn(1)).unwrap();
         disks.journal.fail_sync_after(sync);
         let failed = if compacts { opened.journal.compact(&turn(2)) } else { opened.journal.append(&turn(2)) };
         failed.unwrap_err();
         drop(opened);
 
-        let mut opened = Store::open_on(disks.clone(), &genesis).unwrap();
+        let mut opened = Store::open_on(disks.clone(), None, &genesis, None).unwrap();
         let known = [opened.records.clone(), turn(3)].concat();
         opened.journal.append(&turn(3)).unwrap();
         drop(opened);
         let disks = Disks { journal: disks.journal.after_power_loss(|| false), ..disks };
-        assert_eq!(Store::open_on(disks, &genesis).unwrap().records, known, "{compacts} {sync}");
+        assert_eq!(Store::open_on(disks, None, &genesis, None).unwrap().records, known, "{compacts} {sync}");
     }
 }
 
@@ -147,7 +147,7 @@ fn votes_that_a_restart_finds_survive_although_their_sync_failed() {
 fn a_block_whose_turn_was_never_completed_does_not_count() {
     let mut chain = Chain::new();
     let disks = disks();
-    let mut opened = Store::open_on(disks.clone(), &chain.genesis).unwrap();
+    let mut opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
     let mut other = chain.clone();
     let lost = chain.grow(3, 1);
     disks.journal.fail_after(0);
@@ -157,7 +157,7 @@ fn a_block_whose_turn_was_never_completed_does_not_count() {
 
     let disks = Disks { journal: disks.journal.after_power_loss(|| false), ..disks };
     drop(opened);
-    let mut opened = Store::open_on(disks.clone(), &chain.genesis).unwrap();
+    let mut opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
     assert_eq!(opened.records, []);
     let decided = other.grow(3, 2);
     opened.ledger.push(&decided.delta);
@@ -171,7 +171,7 @@ fn a_block_whose_turn_was_never_completed_does_not_count() {
 fn a_failed_checkpoint_is_told_and_leaves_readers_as_they_were() {
     let mut chain = Chain::new();
     let disks = disks();
-    let mut opened = Store::open_on(disks.clone(), &chain.genesis).unwrap();
+    let mut opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
     run(&mut opened, &mut chain, 6, 1).unwrap();
     disks.ledger.fail_after(0);
     let error = opened.ledger.checkpoint().unwrap_err();

@@ -5,6 +5,7 @@ use crate::store::support::solo::{MEMO, Solo, Stopped};
 use crate::store::support::{Choices, flatten};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use std::sync::Arc;
+use timecoin_node::config::Retention;
 use timecoin_node::store::{ChainReader, Disks, KeptSnapshots, Maintenance, Store};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::genesis::Genesis;
@@ -49,7 +50,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     assert!(chain.transaction(&node.paid[0]).unwrap().is_some());
 
     let snapshots = KeptSnapshots::new(Arc::clone(&chain), Arc::clone(genesis));
-    snapshots.prune(KEPT).unwrap();
+    snapshots.prune(Retention::Epochs(KEPT), None).unwrap();
     begins_at(&chain, genesis, first);
     assert!(chain.transaction(&node.paid[0]).unwrap().is_none());
     let owner = Owner::from(&node.solo.key.public());
@@ -64,7 +65,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
     let stored = chain.transaction(&paid).unwrap().unwrap();
     let with_memo = chain.history_with_memo(&owner, MEMO.as_bytes(), None, usize::MAX).unwrap();
     assert_eq!(with_memo, Some(vec![(stored.height, stored.position, paid)]));
-    snapshots.prune(KEPT).unwrap();
+    snapshots.prune(Retention::Epochs(KEPT), None).unwrap();
     let first = kept_from(&chain, running.consensus.engine().chain_state().epoch);
     begins_at(&chain, genesis, first);
     running.consensus.close().unwrap();
@@ -98,7 +99,7 @@ fn old_blocks_and_their_payments_are_removed_and_the_node_goes_on_d_24() {
 fn a_power_failure_while_blocks_are_removed_costs_nothing_d_24() {
     let solo = Solo::new(5);
     let disks = solo.disks();
-    let open = |disks: &Disks<Disk>| Store::open_on_with(disks.clone(), &solo.genesis, Some(solo.key.public()));
+    let open = |disks: &Disks<Disk>| Store::open_on(disks.clone(), None, &solo.genesis, Some(solo.key.public()));
     let mut running = solo.start_on(&disks).unwrap();
     running.pay_some(0, 4).unwrap();
     running.run_to(BLOCKS).unwrap();
@@ -120,7 +121,8 @@ fn a_power_failure_while_blocks_are_removed_costs_nothing_d_24() {
         let chain = open(&disks).unwrap().reader;
         let failing = if operations % 2 == 0 { &disks.ledger } else { &disks.blocks };
         failing.fail_after(operations / 2);
-        let pruned = KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&solo.genesis)).prune(KEPT);
+        let pruned =
+            KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&solo.genesis)).prune(Retention::Epochs(KEPT), None);
         drop(chain);
         let mut restored = |disk: &Disk| disk.after_power_loss(|| luck.below(2) == 0);
         let disks = Disks {
@@ -135,7 +137,7 @@ fn a_power_failure_while_blocks_are_removed_costs_nothing_d_24() {
             begins_at(&chain, &solo.genesis, first);
             begun += 1;
         }
-        KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&solo.genesis)).prune(KEPT).unwrap();
+        KeptSnapshots::new(Arc::clone(&chain), Arc::clone(&solo.genesis)).prune(Retention::Epochs(KEPT), None).unwrap();
         begins_at(&chain, &solo.genesis, first);
         completed = if pruned.is_ok() { completed + 1 } else { 0 };
         operations += 1;

@@ -17,7 +17,7 @@ struct Machine {
 impl Machine {
     fn start(&self, solo: &Solo) -> Result<Running, TurnError> {
         let key = Some(solo.key.public());
-        solo.start(Store::open_on_folder(self.disks.clone(), self.folder.clone(), &solo.genesis, key)?)
+        solo.start(Store::open_on(self.disks.clone(), Some(Box::new(self.folder.clone())), &solo.genesis, key)?)
     }
 
     fn after_power_loss(&self, luck: &mut Choices) -> Self {

@@ -91,7 +91,7 @@ impl Node {
     }
 
     fn open(dir: TempDir, genesis: Arc<Genesis>) -> Self {
-        timecoin_node::open_files::allow_many(); // as `timed` does; a Mac begins with 256
+        timecoin_node::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
         let opened = Store::open(&dir.path().join("data"), &genesis).unwrap();
         let (sender, calls) = mpsc::channel(64);
         let peer_id = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();

@@ -17,7 +17,7 @@ impl Node {
         let copy = Disk::default();
         copy.restore(&self.disk.backup(), &FileName::ALL);
         let (files, owner) = (copy.files(), self.key().map(SecretKey::public));
-        let opened = Store::open_on_folder(files.clone(), files.blocks, &self.config.genesis, owner)?;
+        let opened = Store::open_on(files.clone(), Some(Box::new(files.blocks)), &self.config.genesis, owner)?;
         let to_replay = opened.records.iter().filter(|record| matches!(record, Record::Block(_))).count();
         Ok(Height(opened.state.height.0 + to_replay as u64))
     }
@@ -32,7 +32,7 @@ impl Node {
         let files = self.disk.files();
         let files = Disks { journal: files.journal.beside(FileName::FollowerJournal), ..files };
         let Opened { mut journal, ledger, reader, state, last_commit, records, .. } =
-            Store::open_on_folder(files.clone(), files.blocks, &self.config.genesis, None)?;
+            Store::open_on(files.clone(), Some(Box::new(files.blocks)), &self.config.genesis, None)?;
         let mut engine = Engine::new(Config { key: None, ..self.config.clone() }, state, last_commit, ledger);
         records.into_iter().try_for_each(|record| engine.restore(record))?;
         let before = engine.chain_state().height;

@@ -280,7 +280,7 @@ impl Node {
         let owner = config.key.as_ref().map(SecretKey::public);
         let files = self.disk.files();
         let Opened { journal, ledger, reader, state, last_commit, records, past } =
-            Store::open_on_folder(files.clone(), files.blocks, &config.genesis, owner)?;
+            Store::open_on(files.clone(), Some(Box::new(files.blocks)), &config.genesis, owner)?;
         config.past = if self.believes_all { Past::default() } else { past };
         let left = self.left.take();
         let lacks_what_was_left = left.is_some_and(|left| left != records);

@@ -38,8 +38,8 @@ pub(super) async fn check(key: PublicKey, name: &str, chain: &Chain) -> Result<(
     // The public endpoint names no peers.
     let peers = client.peers().await.unwrap_or_default();
     let listed = client.validators().await.unwrap_or_default();
-    let is_mistake = match listed.iter().find(|entry| entry.masternode.peer_id.as_ref() == Some(&peer_id)) {
-        Some(entry) => entry.masternode.validator.key != key,
+    let is_mistake = match listed.iter().find(|entry| entry.peer_id.as_ref() == Some(&peer_id)) {
+        Some(entry) => entry.validator.key != key,
         None => peers.iter().any(|peer| peer.peer_id == peer_id),
     };
     if is_mistake { Err(refusal(name, &format!("the node {peer_id}"))) } else { Ok(()) }

@@ -1,56 +1,16 @@
 //! The sentences of `timed validator status`: whether this node votes, and what comes next.
 
-use crate::config::Profile;
 use crate::status::liveness::Liveness;
 use crate::status::signing::Outlook;
 use crate::status::stake::{stakes_of, unbonding};
 use crate::status::validators::{Membership, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{real_total, real_weight};
-use schemars::JsonSchema;
-use serde::Serialize;
-use timecoin_api::MasternodeStatus;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, SEATS, SEATS_FOR_NEW_BONDS, VALIDATOR_SHARE_DIVISOR};
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::ChainState;
-use timecoin_protocol::validator::{Height, Weight};
-
-// The result of `masternodestatus`. The released type has public fields only, so it cannot grow.
-/// The role of this node.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(inline)]
-pub(super) struct OwnStatus {
-    #[serde(flatten)]
-    pub(super) status: MasternodeStatus,
-    /// Whether the next step towards a vote is to bond money for its key, which has none.
-    pub(super) needs_bond: bool,
-    /// The text of `status` without its general advice to bond, for a caller that has its own; null unless `needs_bond`.
-    pub(super) status_without_advice: Option<String>,
-    #[serde(flatten)]
-    pub(super) claim: Claim,
-    /// The height from which on this node has all blocks; null while its disk does not answer.
-    pub(super) first_block: Option<Height>,
-    /// The time of that block, or of the network's start for block 1, in milliseconds.
-    pub(super) first_block_ms: Option<u64>,
-}
-
-/// A validator's profile.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct Claim {
-    /// The name that its node claims, if this node knows one. Anyone can claim any name, so show it beside the key.
-    name: Option<String>,
-    /// The contact that its node claims, if this node knows one.
-    contact: Option<String>,
-}
-
-impl Claim {
-    pub(super) fn of(profile: Option<&Profile>) -> Self {
-        let Profile { name, contact } = profile.cloned().unwrap_or_default();
-        let [name, contact] = [name, contact].map(|text| (!text.is_empty()).then_some(text));
-        Self { name, contact }
-    }
-}
+use timecoin_protocol::validator::Weight;
 
 /// Facts that decide whether this node votes.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +40,7 @@ impl Facts<'_> {
     }
 
     /// Like [`sentence`](Self::sentence), with `advice` for a key that needs a first bond.
-    pub fn sentence_with(&self, advice: &str) -> String {
+    pub(crate) fn sentence_with(&self, advice: &str) -> String {
         let Some(key) = &self.key else {
             return "This node does not vote: it has no validator key. To make one, run `timed keys --generate \
                     --validator-key FILE` and set validator.key_file. A validator that was started without its key \
@@ -131,7 +91,7 @@ impl Facts<'_> {
     }
 
     /// Returns whether the next step towards a vote is a first bond.
-    pub fn needs_bond(&self, all: &ValidatorStatuses<'_>) -> bool {
+    pub(crate) fn needs_bond(&self, all: &ValidatorStatuses<'_>) -> bool {
         let has_none = |key: PublicKey| all.bond(&key).0 == 0 && self.status(&key, all).is_none();
         self.key.is_some_and(has_none) && self.uncertainty().is_none()
     }

@@ -88,7 +88,7 @@ pub fn order<const N: usize>(one: &[u8; N], other: &[u8; N]) -> Ordering {
 }
 
 /// Returns the name of the index of which a table is a level, or the table's own.
-pub fn name_of(table: &str) -> &str {
+pub(crate) fn name_of(table: &str) -> &str {
     table.split_once('.').map_or(table, |(index, _)| index)
 }
 
@@ -157,7 +157,7 @@ pub fn append<const N: usize, V: Value + 'static>(
 }
 
 /// Removes rows from whichever level has them, without tombstones. That is cheap only for keys that lie close together.
-pub fn erase<const N: usize, V: Value + 'static>(
+pub(crate) fn erase<const N: usize, V: Value + 'static>(
     write: &mut SteppedWrite<'_>,
     index: Index<N, V>,
     keys: &[[u8; N]],

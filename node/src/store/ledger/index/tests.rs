@@ -108,7 +108,9 @@ fn a_write_merges_a_bounded_number_of_rows_and_keeps_the_levels_small_d_34() {
         for (level, (old, new)) in (0..).zip(before.iter().zip(&after)) {
             assert!(old.abs_diff(*new) <= 2 * u64::from(BATCH_ROWS), "{before:?}, then {after:?}");
             assert!(*new <= (after[0] / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN), "{after:?}");
-            used_levels.extend((*new > 0).then_some(level));
+            if *new > 0 {
+                used_levels.insert(level);
+            }
         }
         before = after;
     }

@@ -34,7 +34,7 @@ impl<const N: usize, V: Value + 'static> View<N, V> {
     }
 
     /// Opens an index that the ledger of an earlier program may lack.
-    pub fn open_or_empty(transaction: &ReadTransaction, index: Index<N, V>) -> Result<Self, redb::Error> {
+    pub(crate) fn open_or_empty(transaction: &ReadTransaction, index: Index<N, V>) -> Result<Self, redb::Error> {
         let mut view = Self { index, levels: Vec::new(), rows: 0 };
         for level in (0..LEVELS).rev() {
             let table = match transaction.open_table(TableDefinition::new(&level_name(index.name(), level))) {

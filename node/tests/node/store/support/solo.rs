@@ -79,7 +79,7 @@ impl Solo {
 
     /// Starts the validator on simulated disks.
     pub fn start_on(&self, disks: &Disks<Disk>) -> Result<Running, TurnError> {
-        self.start(Store::open_on_with(disks.clone(), &self.genesis, Some(self.key.public()))?)
+        self.start(Store::open_on(disks.clone(), None, &self.genesis, Some(self.key.public()))?)
     }
 
     /// Starts the validator on opened storage.

@@ -5,11 +5,11 @@
 //! it forwards a message only after its node has accepted it, and names each node's uplinks.
 
 use crate::clock::VIRTUAL_TIME;
-use crate::cost::load;
-use crate::cost::meter::Meter;
-use crate::cost::node::{Node, Parts};
 use crate::mutex::lock;
 use crate::network::{Command, Event, GossipId, InboundId, Load, OutboundId, Position};
+use crate::tests::cost::load;
+use crate::tests::cost::meter::Meter;
+use crate::tests::cost::node::{Node, Parts};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::HashSet;

@@ -6,7 +6,7 @@ use super::world::World;
 use crate::bounds::{FOLLOWER_PATIENCE_MS, SOURCE_OVERLAP_MS};
 use crate::network::KnownPeer;
 use crate::network::peers::Sources;
-use crate::network::peers::peer::{Handshake, Role};
+use crate::network::peers::peer::Role;
 use libp2p::multiaddr::Protocol;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ impl World {
     }
 
     /// Follows one block's votes from the validators through all relays, a hop at a time.
-    pub fn spread_votes(&mut self) {
+    pub(crate) fn spread_votes(&mut self) {
         let now = self.now();
         let validators = 0..self.validators();
         let is_direct =
@@ -116,7 +116,7 @@ impl World {
         self.nodes.iter().zip(&self.weights).map(announcement).collect()
     }
 
-    pub fn learn_validators(&mut self, node: usize) {
+    pub(crate) fn learn_validators(&mut self, node: usize) {
         let (all, now) = (self.announcements(), self.now());
         let is_follower = node >= self.validators();
         let manager = &mut self.nodes[node].manager;
@@ -126,7 +126,7 @@ impl World {
     }
 
     /// Does the work of `ValidatorDiscovery` for one second.
-    pub fn run_discovery(&mut self, node: usize) {
+    pub(crate) fn run_discovery(&mut self, node: usize) {
         let now = self.now();
         let is_missing = |other: &usize| *other != node && !self.nodes[node].links.contains_key(other);
         let missing: Vec<usize> = (0..self.validators()).filter(is_missing).collect();
@@ -143,7 +143,7 @@ impl World {
     }
 
     /// Does the work of `GapDetector`.
-    pub fn run_driver(&mut self, node: usize) {
+    pub(crate) fn run_driver(&mut self, node: usize) {
         let now = self.now();
         let manager = &self.nodes[node].manager;
         let position = manager.config.handles.position.load_full();
@@ -151,21 +151,18 @@ impl World {
         let connected = working().filter(|(_, peer)| peer.role == Role::Validator).map(|(id, _)| self.numbers[id]);
         let own = Some(node).filter(|node| *node < self.validators());
         let has_weak_quorum = self.has_thirds(connected.chain(own).map(|voter| 1 << voter).sum(), 1);
-        let has_old_source = working().any(|(id, peer)| {
-            peer.handshake == Handshake::Gossip && (peer.role == Role::Validator || manager.upstreams.contains(id))
-        });
 
         let Node { manager, feeds, heard_at, .. } = &mut self.nodes[node];
         let present: Vec<_> =
             manager.upstreams.peers().filter_map(|id| Some((id, (*position.feeds.get(&id)?)?))).collect();
         feeds.retain(|feed, _| present.iter().any(|(_, other)| other == feed));
-        let is_unbroken = has_weak_quorum || has_old_source || feeds.values().any(|since| *since <= now);
+        let is_unbroken = has_weak_quorum || feeds.values().any(|since| *since <= now);
         let wait = Duration::from_millis(if is_unbroken { SOURCE_OVERLAP_MS } else { 0 });
         for (_, feed) in &present {
             feeds.entry(*feed).and_modify(|since| *since = (*since).min(now + wait)).or_insert(now + wait);
         }
         let relays = present.iter().filter(|(_, feed)| feeds[feed] <= now).map(|(id, _)| *id).collect();
-        let has_source = has_old_source || !feeds.is_empty();
+        let has_source = !feeds.is_empty();
         let reception = &manager.config.handles.reception;
         let has_changed = reception.set_sources(Sources { has_weak_quorum, relays })
             | reception.set_hearing(has_weak_quorum || (has_source && now < *heard_at + OVERDUE_AFTER));

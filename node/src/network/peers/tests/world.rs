@@ -5,14 +5,14 @@
 
 use super::node::{Kind, Life, Node};
 use crate::bounds::CONNECT_TIMEOUT_MS;
-use crate::network::names::{LINK_STATE, votes_protocol_prefix};
+use crate::network::names::LINK_STATE;
 use crate::network::peers::{Action, LinkState};
 use libp2p::core::transport::PortUse;
 use libp2p::core::{ConnectedPoint, Endpoint};
 use libp2p::kad::{K_VALUE, KBucketKey};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
-use libp2p::{PeerId, StreamProtocol, identify, ping};
+use libp2p::{PeerId, identify, ping};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -100,12 +100,12 @@ impl World {
     }
 
     /// Returns the peers with which a node has a connection that both want to keep.
-    pub fn lasting(&self, node: usize) -> BTreeSet<usize> {
+    pub(crate) fn lasting(&self, node: usize) -> BTreeSet<usize> {
         let peers = self.nodes[node].manager.peers.iter().filter(|(_, peer)| peer.is_lasting());
         peers.map(|(id, _)| self.numbers[id]).collect()
     }
 
-    pub fn upstreams(&self, node: usize) -> Vec<usize> {
+    pub(crate) fn upstreams(&self, node: usize) -> Vec<usize> {
         self.nodes[node].manager.upstreams.peers().map(|id| self.numbers[&id]).collect()
     }
 
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Separates these nodes from all others, and ends any earlier separation.
-    pub fn isolate(&mut self, island: &[usize]) {
+    pub(crate) fn isolate(&mut self, island: &[usize]) {
         self.island = island.iter().copied().collect();
         for node in island {
             let links = self.nodes[*node].links.clone();
@@ -238,7 +238,7 @@ impl World {
         }
     }
 
-    pub fn can_dial(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn can_dial(&self, from: usize, to: usize) -> bool {
         let Node { kind, reserved, .. } = &self.nodes[to];
         let is_open = kind.is_public && (!kind.is_hidden || reserved.contains(&from));
         let is_near = self.island.contains(&from) == self.island.contains(&to) && !self.is_cut(from, to);
@@ -325,24 +325,17 @@ impl World {
         match message {
             Message::Identify => {
                 let Node { key, kind, address, manager, .. } = &self.nodes[peer];
-                let votes = StreamProtocol::try_from_owned(votes_protocol_prefix(&manager.version)).unwrap();
                 let info = identify::Info {
                     public_key: key.public(),
                     protocol_version: manager.version.clone(),
                     agent_version: String::new(),
                     listen_addrs: if kind.is_hidden { Vec::new() } else { vec![address.clone()] },
-                    protocols: vec![if kind.is_old || self.nodes[node].kind.is_old { votes } else { LINK_STATE }],
+                    protocols: vec![LINK_STATE],
                     observed_addr: self.nodes[node].address.clone(),
                     signed_peer_record: None,
                 };
                 self.nodes[node].manager.on_identified(id, &info, now);
                 Topic::ALL.iter().for_each(|_| self.nodes[node].manager.on_subscribed(id, now));
-                // If either node runs release 0.5.0, deliver the validators' address announcements at once. That
-                // release has no request for them. In a real network, the new connection makes the validators gossip
-                // them again.
-                if self.nodes[peer].kind.is_old || self.nodes[node].kind.is_old {
-                    self.receive(node, peer, Message::Announcements);
-                }
             }
             Message::State(state) => self.nodes[node].manager.on_link_state(id, state, now),
             Message::Subscription(takes) => self.nodes[node].manager.on_relay_subscription(id, takes, now),
@@ -398,7 +391,9 @@ impl World {
         self.nodes[node].routes.remove(&peer);
         let bucket = |other: &usize| self.nodes[node].place.distance(&self.nodes[*other].place).ilog2();
         let beside = self.nodes[node].routes.iter().filter(|other| bucket(other) == bucket(&peer)).count();
-        self.nodes[node].routes.extend((is_routed && beside < K_VALUE.get()).then_some(peer));
+        if is_routed && beside < K_VALUE.get() {
+            self.nodes[node].routes.insert(peer);
+        }
     }
 
     fn search(&mut self, node: usize) {

@@ -24,12 +24,10 @@ pub(super) struct Kind {
     pub withholds: bool,
     /// Whether it connects only with its reserved peers (N-41).
     pub is_hidden: bool,
-    /// Whether it neither tells nor reads states, like a node of 0.5.0.
-    pub is_old: bool,
 }
 
 pub(super) const PUBLIC: Kind =
-    Kind { is_public: true, places: PEERS_MAX, subnet: None, withholds: false, is_hidden: false, is_old: false };
+    Kind { is_public: true, places: PEERS_MAX, subnet: None, withholds: false, is_hidden: false };
 pub(super) const AT_HOME: Kind = Kind { is_public: false, ..PUBLIC };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,16 +128,16 @@ impl Node {
         self.life == Life::Running
     }
 
-    pub fn knows_validators(&self) -> bool {
+    pub(crate) fn knows_validators(&self) -> bool {
         !self.manager.validators.load().is_empty()
     }
 
-    pub fn full_address(&self) -> Multiaddr {
+    pub(crate) fn full_address(&self) -> Multiaddr {
         self.address.clone().with_p2p(self.manager.own).unwrap()
     }
 
     /// Returns the hops that it tells its peers.
-    pub fn claimed_hops(&self) -> Option<u8> {
+    pub(crate) fn claimed_hops(&self) -> Option<u8> {
         self.manager.upstreams.hops(&self.manager.peers, None)
     }
 }

@@ -74,13 +74,8 @@ impl Trial {
         let mut world = World::empty(seed, draw_weights(&mut rng));
         let validators = world.validators();
         let sentries = validators..validators + if rng.random_bool(0.3) { rng.random_range(2..=4) } else { 0 };
-        let old_share = *[0.0, 0.0, 0.0, 0.2, 0.7].choose(&mut rng).unwrap();
         let has_subnets = rng.random_bool(0.3);
-        let vary = |kind: Kind, rng: &mut StdRng| Kind {
-            is_old: rng.random_bool(old_share),
-            subnet: has_subnets.then(|| rng.random_range(0..4)),
-            ..kind
-        };
+        let vary = |kind: Kind, rng: &mut StdRng| Kind { subnet: has_subnets.then(|| rng.random_range(0..4)), ..kind };
         for number in 0..sentries.end {
             world.declare(vary(Kind { is_hidden: number < validators && !sentries.is_empty(), ..PUBLIC }, &mut rng));
         }
@@ -113,14 +108,14 @@ impl Trial {
 
     /// Returns the running followers of this release.
     fn followers(&self) -> Vec<usize> {
-        let is_watched = |node: &usize| self.world.nodes[*node].is_running() && !self.world.nodes[*node].kind.is_old;
+        let is_watched = |node: &usize| self.world.nodes[*node].is_running();
         (self.sentries.end..self.world.nodes.len()).filter(is_watched).collect()
     }
 
     /// Returns the upstream through which a node claims its hops, unless it is a root.
     fn next_hop(&self, node: usize) -> Option<usize> {
         let own = &self.world.nodes[node];
-        if !own.is_running() || own.kind.is_old || own.manager.is_root() {
+        if !own.is_running() || own.manager.is_root() {
             return None;
         }
         let hops = own.claimed_hops()?;

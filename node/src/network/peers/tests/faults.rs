@@ -24,15 +24,6 @@ fn a_follower_leaves_validators_that_freeze_or_lose_the_others_n_18() {
     }
 }
 
-/// Regression test: it closed all but two, which are no source by themselves, and had a gap.
-#[test]
-fn a_follower_keeps_its_links_with_validators_that_report_no_feed_p_10() {
-    let mut world = World::new(21, 9, Kind { is_old: true, ..PUBLIC });
-    let follower = world.add(AT_HOME, &Vec::from_iter(0..9));
-    world.run(60);
-    assert_eq!(world.lasting(follower).len(), 9);
-}
-
 #[test]
 fn a_restarted_follower_finds_a_peer_that_worked_when_nothing_else_answers_n_18() {
     let mut world = World::new(22, 1, PUBLIC);

@@ -87,7 +87,9 @@ fn no_count_has_risen_above_its_stated_value() {
         let stated: Vec<f64> = stated.map_or(vec![0.0; 6], |cells| cells.split('|').map(number).collect());
         // Half of the last digit allows for the rounding of small counts.
         let has_risen = |(found, stated): (&f64, f64)| *found > stated * (1.0 + RISE_PERCENT_MAX / 100.0) + 0.05;
-        risen.extend(one.iter().chain(&four).zip(stated).any(has_risen).then_some(name));
+        if one.iter().chain(&four).zip(stated).any(has_risen) {
+            risen.push(name);
+        }
     }
     assert!(risen.is_empty(), "these rows are over {RISE_PERCENT_MAX} % above those in BENCHMARKS.md: {risen:?}");
 }
