@@ -195,7 +195,7 @@ fn empty_block(
     let (voter, signature) = (state.validators.members()[0].key, Signature([2; 64]));
     let seals = [Arc::new(Seal { epoch: state.epoch, txids: Vec::new(), voter, signature })];
     let parts = BlockParts { parent_commit, seals: &seals, ..BlockParts::default() };
-    let (block, delta) = build_block(state, &genesis.params, outputs, 0, voter, parts).unwrap();
+    let (block, delta) = build_block(state, &genesis.params, outputs, 0, voter, parts, state.rules).unwrap();
     let signatures = vec![CommitSignature { validator: ValidatorIndex::default(), signature }];
     let commit = Commit { height: delta.state.height, round: Round(0), block: delta.state.hash, signatures };
     (CommittedBlock { block, commit }, delta)

@@ -55,7 +55,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `platform`, `http_server`, [`version`], [`clock`], [`wallet`], [`config`] |
+//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, [`platform`], `http_server`, [`version`], [`clock`], [`wallet`], [`config`] |
 //! | disk and wire | [`store`], `relaunch`, [`network`] |
 //! | published state | [`view`], and `status`, which puts it into words |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
@@ -74,6 +74,7 @@ mod http_server;
 mod mutex;
 mod query;
 mod relaunch;
+mod status;
 #[cfg(test)]
 mod tests;
 
@@ -108,5 +109,3 @@ pub mod version;
 pub mod web;
 #[doc(hidden)]
 pub use timecoin_client::{exit, wallet};
-mod status;
-pub use platform::released::{disk_space, open_files, priority, signals};

@@ -20,7 +20,7 @@ impl Bitmap {
 
     /// Returns the length in bytes, excluding the length prefix.
     #[must_use]
-    pub const fn byte_len(&self) -> usize {
+    pub(crate) const fn byte_len(&self) -> usize {
         self.bytes.len()
     }
 

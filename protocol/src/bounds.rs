@@ -18,7 +18,7 @@ pub const DUST_UNITS: u64 = 546;
 /// Smallest priced size of a transfer, in bytes (L-5).
 pub const PRICED_BYTES_MIN: u64 = 1_000;
 /// Extra priced size for each output beyond the number of inputs, in bytes (L-5).
-pub const PRICED_BYTES_PER_NEW_OUTPUT: u64 = 10_000;
+pub(crate) const PRICED_BYTES_PER_NEW_OUTPUT: u64 = 10_000;
 /// Floor of the minimum fee rate, in units per priced byte (L-11).
 pub const FEE_RATE_MIN: u64 = 1;
 /// Average transfer bytes per block in an epoch above which the minimum fee rate doubles (L-11).
@@ -45,9 +45,9 @@ pub const SEATS: usize = 8;
 /// Number of seats that go to the newest bonds. The others are drawn by lot (V-7).
 pub const SEATS_FOR_NEW_BONDS: usize = 4;
 /// Minimum number of epochs in which a weight goes from 0 to the bond, or back (V-6).
-pub const WEIGHT_STEPS_MIN: u64 = 6;
+pub(crate) const WEIGHT_STEPS_MIN: u64 = 6;
 /// The unbonding time in epochs is divided by this to get the number of weight steps (V-6).
-pub const UNBONDING_EPOCHS_PER_WEIGHT_STEP: u64 = 24;
+pub(crate) const UNBONDING_EPOCHS_PER_WEIGHT_STEP: u64 = 24;
 
 /// Largest gossip message, in bytes (N-8). gossipsub compares its own limit with the whole read
 /// buffer, so its limit is 16 KiB above this one.
@@ -80,24 +80,24 @@ pub const CLOSING_EVIDENCE_MAX: usize = 256;
 /// Maximum total size of the evidence in a closing block, in bytes.
 pub const CLOSING_EVIDENCE_BYTES_MAX: usize = 64 * 1024;
 /// Maximum total size of evidence waiting for a block, in bytes. Further evidence is ignored.
-pub const EVIDENCE_HELD_BYTES_MAX: usize = 8 * 1024 * 1024;
+pub(crate) const EVIDENCE_HELD_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Maximum size of the evidence in a status response, in bytes (N-6).
-pub const STATUS_EVIDENCE_BYTES_MAX: usize = 256 * 1024;
+pub(crate) const STATUS_EVIDENCE_BYTES_MAX: usize = 256 * 1024;
 /// Minimum epoch length, in blocks (G-3).
 pub const EPOCH_BLOCKS_MIN: u64 = 2;
 /// Shortest unbonding time, in epochs (G-3).
 pub const UNBONDING_EPOCHS_MIN: u64 = 3;
 /// Maximum size of the seals in a status response, in bytes (N-6).
-pub const STATUS_SEALS_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const STATUS_SEALS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum number of proposals in a status response (N-6).
-pub const STATUS_PROPOSALS_MAX: usize = 2;
+pub(crate) const STATUS_PROPOSALS_MAX: usize = 2;
 /// Maximum number of block votes in a status response (N-6): sixteen rounds of the largest
 /// validator set.
-pub const STATUS_VOTES_MAX: usize = 32 * VALIDATORS_MAX;
+pub(crate) const STATUS_VOTES_MAX: usize = 32 * VALIDATORS_MAX;
 /// Maximum number of vote batches in a status response, newest first (N-6).
 pub const STATUS_BATCHES_MAX: usize = 64;
 /// Maximum size of the vote batches in a status response, in bytes.
-pub const STATUS_BATCHES_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const STATUS_BATCHES_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum time a block may be dated ahead of this node's clock, in milliseconds (B-12). A block that is dated in
 /// the future stops the chain until then, so this bounds the harm of a faulty proposer.
 pub(crate) const CLOCK_DRIFT_MS_MAX: u64 = 2_000;
@@ -115,7 +115,7 @@ pub fn date_patience_ms(lead_ms: u64) -> u64 {
 /// A suspended key signs again after an epoch closes with a block dated more than this many
 /// milliseconds after its last possible vote (D-15). Blocks may be dated up to 2,000 ms
 /// ahead (B-12); the rest allows for clock skew.
-pub const HISTORY_MARGIN_MS: u64 = 10_000;
+pub(crate) const HISTORY_MARGIN_MS: u64 = 10_000;
 
 /// Time for which a validator listens after its start, in milliseconds (D-18). The node asserts that it outlasts the
 /// longest pause between two dials of a follower.
@@ -149,7 +149,7 @@ pub const RECEIPT_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of addresses in a masternode announcement (N-4).
 pub const ANNOUNCED_ADDRESSES_MAX: usize = 8;
 /// Longest announced peer id, in bytes (N-4).
-pub const PEER_ID_BYTES_MAX: usize = 64;
+pub(crate) const PEER_ID_BYTES_MAX: usize = 64;
 /// Longest announced multiaddr, in bytes (N-4).
 pub const ANNOUNCED_ADDRESS_BYTES_MAX: usize = 128;
 
@@ -158,10 +158,10 @@ pub const ROUNDS_AHEAD_MAX: u32 = 16;
 
 /// Cap on the growth of round timeouts, in milliseconds. Agreement needs messages to arrive
 /// within a third of this; overloaded machines on different continents take a tenth.
-pub const ROUND_TIMEOUT_MS_MAX: u64 = 10_000;
+pub(crate) const ROUND_TIMEOUT_MS_MAX: u64 = 10_000;
 
 /// Maximum number of conflicting spends kept for one outpoint (P-3).
-pub const SPENDS_PER_OUTPOINT_MAX: usize = 2;
+pub(crate) const SPENDS_PER_OUTPOINT_MAX: usize = 2;
 
 // Limits on peer data held by the engine. `Engine::kept` reports the usage, and simulations check
 // it after every turn.
@@ -176,25 +176,25 @@ pub const ANCESTORS_MAX: usize = 64;
 pub const ORPHANS_MAX: usize = 1_024;
 /// Maximum number of polls in flight (S-12); further polls wait. A full poll sends one request to
 /// each validator, and each peer allows 64 concurrent requests (N-14).
-pub const POLLS_MAX: usize = 32;
+pub(crate) const POLLS_MAX: usize = 32;
 /// Maximum number of missing transaction bodies tracked at once. Others are requested when they are
 /// next needed.
 pub const WANTED_MAX: usize = 16_384;
 /// Maximum number of tallies for transactions whose body is missing. The oldest is dropped first,
 /// and its votes are requested again if needed.
-pub const EARLY_TALLIES_MAX: usize = 32_768;
+pub(crate) const EARLY_TALLIES_MAX: usize = 32_768;
 /// Maximum number of votes (32 bytes each) in batches retained for unknown transactions. One
 /// unknown transaction can retain a batch of 512 votes per validator.
-pub const EARLY_VOTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const EARLY_VOTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum number of peer votes whose write is deferred to the next record. Beyond this they are
 /// persisted at once.
-pub const DEFERRED_VOTES_MAX: usize = 65_536;
+pub(crate) const DEFERRED_VOTES_MAX: usize = 65_536;
 /// Maximum number of buffered vote batches of the next epoch. Others are requested later (F-6).
-pub const AHEAD_BATCHES_MAX: usize = 1_024;
+pub(crate) const AHEAD_BATCHES_MAX: usize = 1_024;
 /// Maximum number of votes in buffered batches of the next epoch.
-pub const AHEAD_BATCH_VOTES_MAX: usize = 65_536;
+pub(crate) const AHEAD_BATCH_VOTES_MAX: usize = 65_536;
 /// Number of transactions remembered after losing a conflict, to answer queries about them.
-pub const LOSERS_MAX: usize = 16_384;
+pub(crate) const LOSERS_MAX: usize = 16_384;
 /// Number of transactions in blocks of this epoch for which a vote history remembers that it has voted (D-17).
 pub(crate) const SETTLED_VOTES_MAX: usize = 16_384;
 /// Number of recently spent outpoints whose spender is remembered, at about 100 bytes each.
@@ -202,29 +202,29 @@ pub const RECENT_SPENDS_MAX: usize = 65_536;
 /// Number of transactions from recent blocks remembered to answer queries.
 pub const RECENT_TRANSACTIONS_MAX: usize = 65_536;
 /// Number of recent block hashes kept for comparison with peers (T-4).
-pub const RECENT_BLOCKS_MAX: usize = 16;
+pub(crate) const RECENT_BLOCKS_MAX: usize = 16;
 /// Number of rounds of the next height whose votes and proposals are buffered. Later rounds are
 /// recovered by status requests (N-22).
 pub const AHEAD_ROUNDS: u32 = 2;
 /// Maximum number of buffered votes for the next height: two phases per buffered round, for this
 /// epoch and the next.
-pub const AHEAD_VOTES_MAX: usize = 8 * VALIDATORS_MAX;
+pub(crate) const AHEAD_VOTES_MAX: usize = 8 * VALIDATORS_MAX;
 /// Maximum number of distinct seals kept per validator, besides those named by a proposal. An
 /// honest validator makes only one.
-pub const SEALS_PER_VALIDATOR_MAX: usize = 2;
+pub(crate) const SEALS_PER_VALIDATOR_MAX: usize = 2;
 /// Maximum number of peers tracked as block sources (N-22). The one with the shortest remaining
 /// backoff is dropped first.
-pub const BLOCK_SOURCES_MAX: usize = 1_024;
+pub(crate) const BLOCK_SOURCES_MAX: usize = 1_024;
 /// Maximum size of buffered out-of-order blocks, in bytes (N-22). The highest are dropped first and
 /// requested again.
 pub const EARLY_BLOCKS_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Minimum size charged for a buffered blocks response, in bytes. Limits the buffer to about a
 /// thousand responses.
-pub const EARLY_ANSWER_BYTES_MIN: usize = 32 * 1024;
+pub(crate) const EARLY_ANSWER_BYTES_MIN: usize = 32 * 1024;
 /// Maximum number of conflicting payment bodies kept, at up to 16 KiB each. The oldest is dropped
 /// first. A flood of double spends can therefore hide an equivocation from one node, but not from
 /// all, so it gains nothing.
-pub const OPPOSED_MAX: usize = 1_024;
+pub(crate) const OPPOSED_MAX: usize = 1_024;
 
 const _: () = assert!(
     BLOCK_TRANSACTIONS_MAX * 32 + VALIDATORS_MAX * 300 + CLOSING_EVIDENCE_BYTES_MAX < GOSSIP_BYTES_MAX,

@@ -260,7 +260,9 @@ mod tests {
                 bytes[31] ^= last;
                 let is_small = CompressedEdwardsY(bytes).decompress().is_some_and(|point| point.is_small_order());
                 assert_eq!(has_small_order(&PublicKey(bytes)), is_small, "{bytes:?}");
-                found.extend(is_small.then_some(bytes));
+                if is_small {
+                    found.insert(bytes);
+                }
             }
         }
         assert_eq!(found.len(), 14, "the number in ZIP-215");

@@ -95,37 +95,42 @@
 //! Modules, each depending only on those before it: [`bounds`], [`mutation`], [`codec`], [`bitmap`],
 //! [`hash`], [`keys`], [`group`], [`amount`], [`address`], [`transaction`], [`validator`], [`finality`],
 //! [`block`], [`genesis`], [`rules`], [`ledger`], [`trust`], [`receipt`], [`snapshot`], [`wire`],
-//! [`snow`], [`bft`], [`engine`]. The private `compat` has former names.
+//! [`snow`], [`bft`], [`engine`].
 #![no_std]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
 extern crate alloc;
 
+// Hidden modules are public only for the other crates of this workspace, and for the tests.
 pub mod address;
 pub mod amount;
+#[doc(hidden)]
 pub mod bft;
+#[doc(hidden)]
 pub mod bitmap;
 pub mod block;
 pub mod bounds;
 pub mod codec;
-mod compat;
 pub mod engine;
 pub mod finality;
 pub mod genesis;
-// Shared with the node and the wallet, and not part of the API.
 #[doc(hidden)]
 pub mod group;
 pub mod hash;
 pub mod keys;
 pub mod ledger;
+#[doc(hidden)]
 pub mod mutation;
 pub mod receipt;
 pub mod rules;
 #[cfg(feature = "schemars")]
 mod schema;
+#[doc(hidden)]
 pub mod snapshot;
+#[doc(hidden)]
 pub mod snow;
 pub mod transaction;
 pub mod trust;
 pub mod validator;
+#[doc(hidden)]
 pub mod wire;

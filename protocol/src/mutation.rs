@@ -5,15 +5,15 @@
 //! The feature requires debug assertions, so no release contains it.
 
 macro_rules! mutations {
-    ($(#[$meta:meta])* $kind:ident: $($(#[$doc:meta])* $name:ident,)+) => {
-        $(#[$meta])*
+    ($($(#[$doc:meta])* $name:ident,)+) => {
+        /// A rule that can be broken.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
-        pub enum $kind {
+        pub enum Mutation {
             $($(#[$doc])* $name,)+
         }
 
-        impl $kind {
+        impl Mutation {
             /// All mutations.
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
@@ -29,8 +29,6 @@ macro_rules! mutations {
 }
 
 mutations! {
-    /// A rule that can be broken.
-    Mutation:
     /// V-2: exactly two thirds are a quorum.
     QuorumOfTwoThirds,
     /// R-1: a repeated vote counts twice.
@@ -90,12 +88,6 @@ mutations! {
     OldRulesAfterChange,
     /// N-24: a node that holds goes on signing.
     SigningOnHold,
-}
-
-mutations! {
-    /// A further rule that can be broken. New ones go here, since [`Mutation`] cannot grow.
-    #[non_exhaustive]
-    AddedMutation:
     /// D-16: the records of a history that is ahead of the chain are dropped.
     HistoryDroppedWithBlocks,
     /// D-16: a validator signs before its chain has reached its history's tip.
@@ -119,7 +111,7 @@ compile_error!("the feature `mutations` breaks rules: it is for checks, and noth
 
 #[cfg(feature = "mutations")]
 mod active {
-    use super::{AddedMutation, Mutation};
+    use super::Mutation;
     use core::sync::atomic::{AtomicU8, Ordering};
 
     /// The 1-based number of the broken rule, or 0 for none. Process-wide, since checkers are
@@ -133,21 +125,6 @@ mod active {
         }
     }
 
-    impl AddedMutation {
-        /// Breaks this rule for the whole process, until the next [`Mutation::set`].
-        pub fn set(self) {
-            BROKEN.store(self.number(), Ordering::SeqCst);
-        }
-
-        pub(crate) fn is_active(self) -> bool {
-            BROKEN.load(Ordering::Relaxed) == self.number()
-        }
-
-        const fn number(self) -> u8 {
-            u8::MAX - self as u8
-        }
-    }
-
     pub(crate) fn is_broken(mutation: Mutation) -> bool {
         BROKEN.load(Ordering::Relaxed) == mutation as u8 + 1
     }
@@ -155,13 +132,7 @@ mod active {
 
 #[cfg(not(feature = "mutations"))]
 mod active {
-    use super::{AddedMutation, Mutation};
-
-    impl AddedMutation {
-        pub(crate) const fn is_active(self) -> bool {
-            false
-        }
-    }
+    use super::Mutation;
 
     pub(crate) const fn is_broken(_: Mutation) -> bool {
         false

@@ -189,22 +189,6 @@ impl Handover {
         Ok(committed.commit.verify(header.epoch, &state.signers.validators, genesis)?)
     }
 
-    /// Checks that `outputs` is exactly the part of the set whose txids begin with `first`.
-    ///
-    /// # Errors
-    /// [`HandoverError::Part`]
-    pub fn check_part(&self, first: u8, outputs: Vec<(OutPoint, Utxo)>) -> Result<CheckedPart, HandoverError> {
-        let is_in_order = outputs.is_sorted_by(|(left, _), (right, _)| left < right);
-        let are_here = outputs.iter().all(|(outpoint, _)| outpoint.txid.0.first() == Some(&first));
-        let hash = UtxoSetHash::default().after(&outputs, &[]);
-        let at = usize::from(first);
-        if is_in_order && are_here && hash.parts().get(at) == self.parts.get(at) {
-            Ok(CheckedPart { outputs, hash })
-        } else {
-            Err(HandoverError::Part(first))
-        }
-    }
-
     /// Returns the chain state after the block, if this handover and the UTXO set match it.
     ///
     /// # Errors

@@ -118,7 +118,7 @@ impl Endpoints {
     }
 
     /// WebSocket addresses of the nodes, in order.
-    pub fn sockets(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn sockets(&self) -> impl Iterator<Item = &str> {
         self.nodes.iter().filter_map(|node| node.ws.as_deref())
     }
 }

@@ -2,7 +2,6 @@
 
 use crate::rpc::CallError;
 use std::io;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use timecoin_node::exit::Exit;
 use timecoin_node::wallet::{PhraseError, PrivateFileError};
@@ -45,9 +44,6 @@ pub enum Misuse {
     /// A share is not between 0 and 1.
     #[error("--double-spends and --chains are shares from 0 to 1")]
     Shares,
-    /// The faucet was pointed at a network with real money.
-    #[error("the node is on a mainnet; a faucet gives away test money only")]
-    RealMoney,
     /// The rate is out of range.
     #[error("--rate is a number above 0 and at most {0}")]
     Rate(u32),
@@ -141,14 +137,6 @@ pub enum Failure {
     /// The program was interrupted before it had a result.
     #[error("interrupted before the end; nothing was measured")]
     Interrupted,
-    /// An address cannot be bound.
-    #[error("cannot listen on {address}: {source}; choose another one with --listen")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The OS error.
-        source: io::Error,
-    },
     /// An error from the RPC client or wallet of `time-cli`.
     #[error(transparent)]
     Node(#[from] timecoin_node::cli::Failure),
@@ -163,7 +151,6 @@ impl Failure {
     pub fn exit(&self) -> Exit {
         match self {
             Self::Usage(_) => Exit::Usage,
-            Self::Listen { source, .. } if source.kind() == io::ErrorKind::AddrInUse => Exit::InUse,
             Self::Node(failure) => failure.exit(),
             Self::Call(CallError::Unreachable { .. }) => Exit::Unreachable,
             _ => Exit::Runtime,

@@ -5,19 +5,18 @@
 //! - [`cluster`] starts real node processes on loopback.
 //! - [`load`] sends them payments over [`rpc`], measures finality, and checks that all nodes agree
 //!   and no money was created or lost.
-//! - [`chaos`] kills, pauses and disconnects nodes under load, and [`abuse`] attacks them.
-//! - [`faucet`] gives out test money, and [`plot`] draws measurements.
+//! - [`chaos`] kills, pauses and disconnects nodes under load, and `abuse` attacks them.
+//! - `plot` draws measurements.
 //! - [`cli`] is the command line, and [`failure`] has its errors.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
-pub mod abuse;
+mod abuse;
 pub mod chaos;
 pub mod cli;
 pub mod cluster;
 pub mod endpoints;
 pub mod failure;
-pub mod faucet;
 pub mod load;
-pub mod plot;
+mod plot;
 pub mod rpc;
 pub mod sim;

@@ -14,7 +14,7 @@ use timecoin_protocol::hash::Txid;
 /// Longest that a call waits on purpose.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of calls in flight per connection. Further ones wait.
-pub const CALLS_IN_FLIGHT_MAX: usize = 4_096;
+pub(crate) const CALLS_IN_FLIGHT_MAX: usize = 4_096;
 
 /// An error from an RPC call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,7 +88,7 @@ impl Params {
     ///
     /// # Errors
     /// The text is not JSON.
-    pub fn from_text(text: String) -> Result<Self, serde_json::Error> {
+    pub(crate) fn from_text(text: String) -> Result<Self, serde_json::Error> {
         JsonRawValue::from_string(text).map(Self)
     }
 
@@ -148,7 +148,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// [`CallError`]
-    pub async fn call_prepared<R: DeserializeOwned>(
+    pub(crate) async fn call_prepared<R: DeserializeOwned>(
         &self,
         method: &'static str,
         params: Params,
@@ -169,7 +169,7 @@ impl NodeClient {
     ///
     /// # Errors
     /// [`CallError`]
-    pub async fn subscribe_finality(&self, txids: &[Txid]) -> Result<Subscription<Standing>, CallError> {
+    pub(crate) async fn subscribe_finality(&self, txids: &[Txid]) -> Result<Subscription<Standing>, CallError> {
         self.subscribe_finality_with(json!([txids])).await
     }
 
@@ -279,17 +279,4 @@ pub struct BlockInfo {
     pub size: u64,
     /// Its transactions, the coinbase first.
     pub tx: Vec<Txid>,
-}
-
-/// One entry of `listunspent`. New programs use [`timecoin_client::account::coins`].
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct UnspentInfo {
-    /// Transaction that made the output.
-    pub txid: Txid,
-    /// Its position.
-    pub vout: u32,
-    /// Its amount, in units.
-    pub amount: u64,
-    /// Whether a plain payment may spend it now.
-    pub spendable: bool,
 }

@@ -2,10 +2,9 @@
 #![cfg(unix)]
 
 use crate::support::{all_gone, options};
-use std::fmt::Debug;
 use std::path::Path;
 use std::time::Duration;
-use timecoin_testnet::chaos::{Options, Report, run_for_blocks};
+use timecoin_testnet::chaos::{Drill, Options, Report, run};
 use timecoin_testnet::cluster::ClusterOptions;
 
 /// Timeout of the whole test.
@@ -17,8 +16,13 @@ fn cluster(directory: &Path) -> ClusterOptions {
     options(4, directory, 20, Some("rpc.unsafe_methods=true"))
 }
 
-/// Awaits a run, and checks that it has lost no payment and left no process behind.
-async fn survives(directory: &Path, run: impl Future<Output = Result<Report, impl Debug>>) -> Report {
+fn usual() -> Options {
+    Options { double_spends: 0.1, seed: 5, settle: SETTLE_MAX, ..Options::default() }
+}
+
+/// Makes a run, and checks that it has lost no payment and left no process behind.
+async fn survives(directory: &Path, cluster: &ClusterOptions, options: &Options) -> Report {
+    let run = Box::pin(run(cluster, options));
     let report = tokio::time::timeout(TEST_MAX, run).await.expect("the run ends in time").unwrap();
     let payments = &report.payments;
     assert_eq!(report.violations, [] as [String; 0], "{report}");
@@ -32,10 +36,9 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
     let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = cluster(directory.path());
-    let options = Options { seconds: 45, kills: 6, rate: 15.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
     // The faults must outlast an epoch, which no number of seconds ensures.
-    let run = Box::pin(run_for_blocks(&cluster, &options, cluster.epoch_blocks + 1));
-    let report = survives(directory.path(), run).await;
+    let options = Options { seconds: 45, kills: 6, rate: 15.0, blocks: cluster.epoch_blocks + 1, ..usual() };
+    let report = survives(directory.path(), &cluster, &options).await;
     let (harm, payments) = (&report.harm, &report.payments);
     assert!(harm.kills >= 6 && harm.storms > 0 && harm.episodes > harm.storms, "{report}");
     assert!(harm.pauses + harm.cut_off > 0 && report.blocks > 20, "{report}");
@@ -47,14 +50,13 @@ async fn nothing_is_lost_when_nodes_are_killed_paused_and_cut_off_under_load() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
-    use timecoin_testnet::chaos::{Drill, run_with_drills};
     // Ten blocks a second keep a core busy.
     let _turn = timecoin_harness::heavy();
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 5, ..cluster(directory.path()) };
-    let options = Options { seconds: 30, kills: 1, rate: 10.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
-    let run = Box::pin(run_with_drills(&cluster, &options, &[Drill::Logs, Drill::Dates, Drill::Joins]));
-    let report = survives(directory.path(), run).await;
+    let drills = vec![Drill::Logs, Drill::Dates, Drill::Joins];
+    let options = Options { seconds: 30, kills: 1, rate: 10.0, drills, ..usual() };
+    let report = survives(directory.path(), &cluster, &options).await;
     assert!(report.harm.broken_logs > 0 && report.harm.wrong_dates > 0 && report.harm.joins > 0, "{report}");
 }
 
@@ -62,24 +64,22 @@ async fn nothing_is_lost_with_unwritable_logs_wrong_dates_and_joining_nodes() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn blocks_go_on_after_two_validators_lose_their_data_and_after_a_date_a_year_ahead() {
-    use timecoin_testnet::chaos::{Accident, AnyDrill, run_with_any_drills};
     let directory = tempfile::tempdir().unwrap();
     // No epoch ends, so the validators must sign again in the same one.
     let cluster = ClusterOptions { epoch_blocks: 10_000, ..cluster(directory.path()) };
-    let options = Options { seconds: 15, kills: 0, rate: 10.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
-    let drills = [Accident::LostData, Accident::FutureDate].map(AnyDrill::Accident);
-    survives(directory.path(), Box::pin(run_with_any_drills(&cluster, &options, &drills))).await;
+    let drills = vec![Drill::LostData, Drill::FutureDate];
+    let options = Options { seconds: 15, kills: 0, rate: 10.0, drills, ..usual() };
+    survives(directory.path(), &cluster, &options).await;
 }
 
 /// Regression test: before rule set 3, each of these halted the network for good (V-6, V-7).
 #[tokio::test(flavor = "multi_thread")]
 async fn blocks_go_on_after_a_bond_without_a_node_and_after_strangers_vanish_and_one_regains_its_vote() {
-    use timecoin_testnet::chaos::{Accident, AnyDrill, run_with_any_drills};
     let directory = tempfile::tempdir().unwrap();
     let cluster = ClusterOptions { block_time_ms: 100, epoch_blocks: 4, ..cluster(directory.path()) };
-    let options = Options { seconds: 20, kills: 0, rate: 5.0, double_spends: 0.1, seed: 5, settle: SETTLE_MAX };
-    let drills = [Accident::BondWithoutNode, Accident::Strangers].map(AnyDrill::Accident);
-    survives(directory.path(), Box::pin(run_with_any_drills(&cluster, &options, &drills))).await;
+    let drills = vec![Drill::BondWithoutNode, Drill::Strangers];
+    let options = Options { seconds: 20, kills: 0, rate: 5.0, drills, ..usual() };
+    survives(directory.path(), &cluster, &options).await;
 }
 
 /// Regression test: the generator gave up on a child, and sent its lost parent again only after the run.
@@ -95,7 +95,7 @@ async fn a_payment_is_delivered_although_the_only_node_that_had_its_parent_lost_
     let endpoints = started.endpoints().clone();
     let mut fleet = Fleet::new(started, &options).await.unwrap();
     let shape = Shape { rate: 40.0, seconds: 6, nodes: 4, accounts: 10, double_spends: 0.0, chains: 1.0, seed: 5 };
-    let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await.unwrap();
+    let traffic = Traffic::start(fleet.doors(), &endpoints, &shape, 0).await.unwrap();
 
     let last = fleet.client().unwrap();
     last.call::<Value>("setnetworkactive", json!([false])).await.unwrap();

@@ -1,7 +1,7 @@
-//! Tests `testnet faucet` with a program, a browser and a repeated claim.
+//! Tests `timed faucet` with a program, a browser and a repeated claim.
 #![cfg(unix)]
 
-use crate::support::{TESTNET, testnet, timed};
+use crate::support::timed;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 use timecoin_harness::socket::body;
-use timecoin_harness::{Fate, NetworkDirectory, Node, Process, block_on, command, http, link};
+use timecoin_harness::{Fate, NetworkDirectory, Node, Process, block_on, command, http, link, output};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::UNITS_PER_TIME;
 
@@ -33,7 +33,7 @@ struct Faucet {
 
 impl Faucet {
     fn start(rpc: &str, mnemonic: &Path, more: &[&str]) -> Self {
-        let mut command = command(TESTNET);
+        let mut command = command(timed());
         command.args(["faucet", "--listen", "127.0.0.1:0", "--proxy", "127.0.0.1", "--rpc", rpc, "--mnemonic-file"]);
         command.stderr(std::fs::File::create(mnemonic.with_extension("log")).unwrap());
         let mut process = Process::start(command.arg(mnemonic).args(more));
@@ -126,7 +126,7 @@ fn a_visitor_whose_payment_had_an_unknown_outcome_asks_again_beside_others_and_i
 fn a_faucet_pays_everybody_once() {
     let home = tempfile::tempdir().unwrap();
     let directory = home.path().join("network");
-    let mut up = command(TESTNET);
+    let mut up = command(timed());
     up.args(["up", "--nodes", "1", "--block-time", "200", "--dir"]).arg(&directory).arg("--timed").arg(timed());
     let mut up = Process::start(&mut up);
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}
@@ -176,17 +176,23 @@ fn a_faucet_pays_everybody_once() {
     let claims = directory.join("mnemonic.txt.claims");
     let stored = [("192.0.2.1", 1_700_000_000), ("192.0.2.2", u64::MAX)].map(|(ip, date)| json!([{"line": ip}, date]));
     std::fs::write(&claims, json!({"genesis": endpoints["genesis_hash"], "claims": stored}).to_string()).unwrap();
-    let later = Faucet::start(rpc, &mnemonic, &[]);
+    let later = Faucet::start(rpc, &mnemonic, &["--amount", "10"]);
     assert_eq!(later.ask(FIRST, "192.0.2.2").0, 429);
     assert!(later.ask(FIRST, "192.0.2.1").1.starts_with("10.00000000 TIME sent"));
     drop(later);
     std::fs::write(&claims, "{").unwrap();
-    let damaged =
-        testnet(&["faucet", "--listen=127.0.0.1:0", "--rpc", rpc, "--mnemonic-file", mnemonic.to_str().unwrap()]);
+    let damaged = output(command(timed()).args([
+        "faucet",
+        "--listen=127.0.0.1:0",
+        "--rpc",
+        rpc,
+        "--mnemonic-file",
+        mnemonic.to_str().unwrap(),
+    ]));
     assert!(String::from_utf8_lossy(&damaged.stderr).contains("Move the file away"));
     std::fs::remove_file(&claims).unwrap();
     assert_eq!(Faucet::start(rpc, &mnemonic, &[]).ask(FIRST, "192.0.2.2").0, 200);
 
-    let missing = testnet(&["faucet", "--mnemonic-file", "/nonexistent"]);
+    let missing = output(command(timed()).args(["faucet", "--mnemonic-file", "/nonexistent"]));
     assert_eq!(missing.status.code(), Some(2), "{}", String::from_utf8_lossy(&missing.stderr));
 }

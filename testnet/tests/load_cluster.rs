@@ -6,7 +6,7 @@ use std::time::Duration;
 use timecoin_harness::{Process, command};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::endpoints::Endpoints;
-use timecoin_testnet::load::{Connections, Shape, run};
+use timecoin_testnet::load::{Connections, RunOptions, Shape, run};
 
 /// Time allowed for the load to settle.
 const SETTLE: Duration = Duration::from_secs(60);
@@ -19,7 +19,7 @@ async fn a_cluster_under_load_finishes_every_payment_and_settles_every_double_sp
     let endpoints = cluster.endpoints().clone();
     let connections = Connections::open(&endpoints).await.unwrap();
     let shape = Shape { rate: 50.0, seconds: 3, nodes: 4, accounts: 20, double_spends: 0.1, chains: 0.3, seed: 11 };
-    let report = run(&connections, &endpoints, &shape, SETTLE).await.unwrap();
+    let report = run(&connections, &endpoints, &shape, RunOptions::new(SETTLE)).await.unwrap();
 
     assert_eq!(report.violations, [] as [String; 0], "{report}");
     let (counts, pairs) = (&report.counts, &report.double_spends);

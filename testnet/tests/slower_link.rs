@@ -71,7 +71,7 @@ async fn refusals_end_within_seconds_after_a_link_became_slow_p_8() {
         sleep(Duration::from_secs(20)).await;
         [before, refusals(&endpoints)]
     };
-    let ((), [before, after_20_s]) = tokio::join!(run.send(), watch);
+    let ((), [before, after_20_s]) = tokio::join!(run.send(None), watch);
     assert!(after_20_s > before, "the slow link has caused no refusal, so the test shows nothing");
     assert_eq!(refusals(&endpoints), after_20_s);
     let report = run.finish(Duration::from_secs(60)).await.unwrap();

@@ -188,7 +188,7 @@ impl RpcError {
                     "nothing was paid; the wallet was given a wrong input amount: ask another \
                      node for the outputs",
                 ),
-                Refusal::Invalid(error @ TransactionError::SignerSuperfluous(_)) if error.may_be_valid_later() => plain(
+                Refusal::Invalid(TransactionError::GroupNotAllowed(_)) => plain(
                     code::VERIFY_REJECTED,
                     "nothing was paid yet; if `getblockchaininfo` shows earlier `rules`, send it again once they have changed",
                 ),

@@ -170,7 +170,9 @@ pub fn history_of(
     for (height, position, txid) in &page {
         if let Some(summary) = pinned.chain.summary(*height, *position)? {
             let entry = Entry::of_summary(owners, (*height, *position, *txid), summary);
-            blocks.extend(memo.is_none_or(|memo| entry.memo == memo).then_some(entry));
+            if memo.is_none_or(|memo| entry.memo == memo) {
+                blocks.push(entry);
+            }
             continue;
         }
         let missing = || RpcError::internal(format!("transaction {txid} is listed, but not stored"));

@@ -39,7 +39,7 @@ fn genesis() -> Genesis {
 fn decide(state: &ChainState, parent_commit: Option<Commit>, mark: &[u8]) -> (Handover, ChainState) {
     let (genesis, key) = (genesis(), validator(0));
     let (ledger, parts) = (MemoryLedger::new(genesis.utxos()), BlockParts { parent_commit, ..BlockParts::default() });
-    let (mut block, delta) = build_block(state, &genesis.params, &ledger, 0, key.public(), parts).unwrap();
+    let (mut block, delta) = build_block(state, &genesis.params, &ledger, 0, key.public(), parts, state.rules).unwrap();
     block.coinbase.memo.extend(mark);
     block.header.transactions_root = Block::transactions_root(&block.coinbase, &[]);
     let (height, hash) = (block.header.height, block.header.hash());

@@ -56,8 +56,8 @@ impl Chain {
         let proposer = network.validators[script.below(network.validators.len())].public();
         let params = &network.genesis.params;
         let parts = BlockParts { parent_commit: commit, transactions: &candidates, seals: &[], evidence: &[] };
-        let (block, built) =
-            build_block(&self.state, params, &self.utxos, time_ms, proposer, parts).expect("memory does not fail");
+        let (block, built) = build_block(&self.state, params, &self.utxos, time_ms, proposer, parts, self.state.rules)
+            .expect("memory does not fail");
         let (after, burned) = self.expected(&candidates, &block);
         assert_eq!(self.judge(&block).as_ref(), Some(&built), "what is built is valid, with the same effect (B-9)");
         self.refuses_changed(block, script);

@@ -55,7 +55,7 @@ impl Closing {
     ///
     /// # Errors
     /// [`CommitError`] describes the first problem.
-    pub fn check_members<'a>(&self, validators: &'a ValidatorSet) -> Result<Vec<&'a Validator>, CommitError> {
+    pub(crate) fn check_members<'a>(&self, validators: &'a ValidatorSet) -> Result<Vec<&'a Validator>, CommitError> {
         let positions = self.seals.iter().map(|seal| seal.validator);
         let members = members_at(validators, positions.clone())?;
         if !is_broken(Mutation::ClosedWithoutQuorum) {

@@ -10,7 +10,7 @@ use super::{Engine, Ledger, Record, Turn};
 use crate::block::BlockVote;
 use crate::bounds::STATUS_VOTES_MAX;
 use crate::ledger::TransactionError;
-use crate::mutation::AddedMutation;
+use crate::mutation::{Mutation, is_broken};
 use crate::transaction::TransactionBody;
 use crate::validator::Height;
 use alloc::vec::Vec;
@@ -44,10 +44,10 @@ impl<L: Ledger> Engine<L> {
     /// only blocks.
     pub fn await_history(&mut self, tip: Height, mut records: Vec<Record>) {
         records.retain(|record| !matches!(record, Record::Block(_)));
-        if AddedMutation::HistoryDroppedWithBlocks.is_active() {
+        if is_broken(Mutation::HistoryDroppedWithBlocks) {
             records.clear();
         }
-        let tip = if AddedMutation::SigningBelowHistoryTip.is_active() { self.chain.state.height } else { tip };
+        let tip = if is_broken(Mutation::SigningBelowHistoryTip) { self.chain.state.height } else { tip };
         self.signer.await_history(AwaitedHistory { tip, records });
     }
 

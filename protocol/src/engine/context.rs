@@ -74,7 +74,7 @@ impl Chain {
     }
 
     /// Returns the height of the block after the tip.
-    pub const fn next_height(&self) -> Height {
+    pub(crate) const fn next_height(&self) -> Height {
         self.state.height.next()
     }
 
@@ -89,17 +89,17 @@ impl Chain {
     }
 
     /// Returns whether a recent block has a transaction.
-    pub fn has_recent(&self, txid: &Txid) -> bool {
+    pub(crate) fn has_recent(&self, txid: &Txid) -> bool {
         self.recent_transactions.contains(txid)
     }
 
     /// Returns the height of the recent block that has a transaction.
-    pub fn recent_height(&self, txid: &Txid) -> Option<Height> {
+    pub(crate) fn recent_height(&self, txid: &Txid) -> Option<Height> {
         self.recent_transactions.get(txid).copied()
     }
 
     /// Returns the transaction that spent an output in a recent block.
-    pub fn recent_spender(&self, outpoint: &OutPoint) -> Option<Txid> {
+    pub(crate) fn recent_spender(&self, outpoint: &OutPoint) -> Option<Txid> {
         self.recent_spends.get(outpoint).copied()
     }
 

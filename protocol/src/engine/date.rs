@@ -47,7 +47,7 @@ impl Dates {
     }
 
     /// Notes that the system's date was set, or that the machine slept.
-    pub const fn set_system_offset(&mut self, offset_ms: i64, now: Time) {
+    pub(crate) const fn set_system_offset(&mut self, offset_ms: i64, now: Time) {
         if offset_ms > self.system_offset_ms {
             self.jumped_at = now;
         }
@@ -55,7 +55,7 @@ impl Dates {
     }
 
     /// Returns the system's date, in milliseconds since 1970 UTC.
-    pub const fn system_ms(&self, now: Time) -> u64 {
+    pub(crate) const fn system_ms(&self, now: Time) -> u64 {
         now.millis().saturating_add_signed(self.system_offset_ms)
     }
 
@@ -66,7 +66,7 @@ impl Dates {
     }
 
     /// Returns the time at which the date for blocks reaches `date_ms`. It may be in the past.
-    pub fn time_of(&self, date_ms: u64, now: Time) -> Time {
+    pub(crate) fn time_of(&self, date_ms: u64, now: Time) -> Time {
         let by = |offset_ms| Time(0).plus_ms(date_ms.saturating_sub_signed(offset_ms));
         let once_lasted = by(self.system_offset_ms).max(self.lasted_at());
         by(self.offset_ms(now)).min(once_lasted)

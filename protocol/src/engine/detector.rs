@@ -56,7 +56,7 @@ impl Detector {
     }
 
     /// Returns whether evidence against a validator would be kept.
-    pub fn would_accuse(&self, key: &PublicKey, state: &ChainState) -> bool {
+    pub(crate) fn would_accuse(&self, key: &PublicKey, state: &ChainState) -> bool {
         state.is_accusable(key) && !self.held.contains_key(key)
     }
 
@@ -77,7 +77,7 @@ impl Detector {
     }
 
     /// Returns the evidence to propose, shortest first to fit as many offenders as possible.
-    pub fn for_block(&self) -> Vec<Arc<Evidence>> {
+    pub(crate) fn for_block(&self) -> Vec<Arc<Evidence>> {
         let mut held: Vec<Arc<Evidence>> = self.held().cloned().collect();
         held.sort_by_key(|evidence| evidence.bytes());
         held
@@ -101,7 +101,7 @@ impl Detector {
     }
 
     /// Returns the evidence that a peer at the same height lacks, as much as fits.
-    pub fn for_peer(&self, has: &Bitmap) -> Vec<Evidence> {
+    pub(crate) fn for_peer(&self, has: &Bitmap) -> Vec<Evidence> {
         let lacking = self.numbers.iter().filter(|(number, _)| !has.contains(**number));
         let held = lacking.filter_map(|(_, key)| self.held.get(key));
         fitting(held, STATUS_EVIDENCE_BYTES_MAX).map(|evidence| evidence.as_ref().clone()).collect()
@@ -110,7 +110,7 @@ impl Detector {
 
 impl StepContext<'_> {
     /// Returns whether evidence against a validator would be kept.
-    pub fn would_accuse(&self, key: &PublicKey) -> bool {
+    pub(crate) fn would_accuse(&self, key: &PublicKey) -> bool {
         self.detector.would_accuse(key, &self.chain.state)
     }
 
@@ -136,7 +136,7 @@ impl StepContext<'_> {
     }
 
     /// Handles verified evidence from a peer. The node takes care of forwarding it (N-13).
-    pub fn on_evidence(&mut self, peer: PeerTag, evidence: &Arc<Evidence>) {
+    pub(crate) fn on_evidence(&mut self, peer: PeerTag, evidence: &Arc<Evidence>) {
         if evidence.check().is_ok() {
             self.hold_evidence(evidence);
         } else {
@@ -145,14 +145,14 @@ impl StepContext<'_> {
     }
 
     /// Accuses the voter if two block votes contradict each other.
-    pub fn compare_block_votes(&mut self, one: &BlockVote, other: &BlockVote) {
+    pub(crate) fn compare_block_votes(&mut self, one: &BlockVote, other: &BlockVote) {
         if let Some(evidence) = TwoBlockVotes::of(one, other) {
             self.accuse(Evidence::BlockVotes(evidence));
         }
     }
 
     /// Accuses the proposer if two proposals contradict each other.
-    pub fn compare_proposals(&mut self, one: &Proposal, other: &Proposal) {
+    pub(crate) fn compare_proposals(&mut self, one: &Proposal, other: &Proposal) {
         if let Some(evidence) = TwoProposals::of(one, other) {
             self.accuse(Evidence::Proposals(evidence));
         }

@@ -77,7 +77,7 @@ fn deciders(state: &ChainState, height: Height) -> Option<(Epoch, &ValidatorSet)
 
 impl StepContext<'_> {
     /// Requests a peer's tip block if it differs from our block at that height.
-    pub fn compare_tip(&mut self, peer: PeerTag, tip: Height, hash: BlockHash) {
+    pub(crate) fn compare_tip(&mut self, peer: PeerTag, tip: Height, hash: BlockHash) {
         let own = self.chain.known_blocks.recent.get(&tip);
         if own.is_some_and(|own| *own != hash) && deciders(&self.chain.state, tip).is_some() {
             self.request_proof(tip, peer);
@@ -86,7 +86,7 @@ impl StepContext<'_> {
 
     /// Compares a peer's block with ours at the same height. Returns whether an honest peer could
     /// have sent it.
-    pub fn compare_block(&mut self, block: &CommittedBlock) -> bool {
+    pub(crate) fn compare_block(&mut self, block: &CommittedBlock) -> bool {
         let height = block.block.header.height;
         let hash = block.block.header.hash();
         let chain = self.chain;
@@ -99,7 +99,7 @@ impl StepContext<'_> {
     }
 
     /// Returns whether a decided block at the next height conflicts with our chain or a checkpoint.
-    pub fn is_of_other_history(&mut self, hash: BlockHash, parent: BlockHash) -> bool {
+    pub(crate) fn is_of_other_history(&mut self, hash: BlockHash, parent: BlockHash) -> bool {
         let height = self.chain.state.height;
         let tip = self.chain.state.hash;
         if parent != tip {

@@ -129,7 +129,7 @@ impl Gap {
     }
 
     /// Notes the answer to a status request. It lists the votes of `voter`, if one was asked for them.
-    pub fn on_status(
+    pub(crate) fn on_status(
         &mut self,
         (id, peer): (RequestId, PeerTag),
         voter: Option<PublicKey>,
@@ -149,14 +149,14 @@ impl Gap {
     }
 
     /// Notes that the next block had to be fetched. It may be old, if the peer that seemed level was behind too.
-    pub const fn on_fetched_block(&mut self) {
+    pub(crate) const fn on_fetched_block(&mut self) {
         if let Self::Closing(closing) = self {
             closing.level_at = None;
         }
     }
 
     /// Closes the gap if another node has proposed the new tip since votes arrive again.
-    pub fn on_block(&mut self, header: &Header, cx: &StepContext<'_>) {
+    pub(crate) fn on_block(&mut self, header: &Header, cx: &StepContext<'_>) {
         let Self::Closing(closing) = self else { return };
         // A block from the future shows that our date is behind, and then every old block would seem new.
         let since_gap = cx.chain.dates.system_ms(closing.since)

@@ -89,8 +89,6 @@ mod signer;
 mod turn;
 mod usage;
 
-#[doc(no_inline)]
-pub use crate::compat::Kept;
 pub use api::*;
 pub use blocks::Participation;
 #[doc(hidden)]

@@ -93,7 +93,7 @@ impl Tally {
 
     /// Returns the batches that hold votes of either phase; those that hold both are returned
     /// twice.
-    pub fn all_batches(&self) -> impl Iterator<Item = &Arc<VoteBatch>> {
+    pub(crate) fn all_batches(&self) -> impl Iterator<Item = &Arc<VoteBatch>> {
         self.batches(Phase::Prepare).chain(self.batches(Phase::Commit))
     }
 

@@ -44,25 +44,11 @@ pub struct BlockParts<'a> {
 /// fits. [`apply_block`] accepts the result if `proposer` is a validator of the epoch and the
 /// parent commit is that of the last block.
 ///
-/// # Errors
-/// Storage failed.
-pub fn build_block(
-    state: &ChainState,
-    params: &Params,
-    utxos: &impl UtxoSet,
-    time_ms: u64,
-    proposer: PublicKey,
-    parts: BlockParts<'_>,
-) -> Result<(Block, BlockDelta), Unavailable> {
-    build_block_with_rules(state, params, utxos, time_ms, proposer, parts, state.rules)
-}
-
-/// Builds a block like [`build_block`]. If it closes the epoch and `wanted` is the next rule set,
-/// it changes the rules (U-3).
+/// If the block closes the epoch and `wanted` is the next rule set, it changes the rules (U-3).
 ///
 /// # Errors
 /// Storage failed.
-pub fn build_block_with_rules(
+pub fn build_block(
     state: &ChainState,
     params: &Params,
     utxos: &impl UtxoSet,

@@ -242,7 +242,7 @@ pub(super) fn without(set: &Arc<ValidatorSet>, offenders: &BTreeMap<PublicKey, O
 pub(super) fn set_after_next(after: &ChainState, params: &Params, height: Height) -> Arc<ValidatorSet> {
     let has_vote = |utxo: &Utxo| bond_validator(&utxo.output).is_some_and(|key| !after.offenders.contains_key(&key));
     let bonds = after.bonds.iter().filter(|(_, utxo)| has_vote(utxo)).map(|(outpoint, utxo)| (*outpoint, *utxo));
-    let closing = &*after.signers.validators;
+    let closing = &after.signers;
     let next = &*after.validators;
     let set = match after.rules.with(params).weight_steps() {
         Some(steps) => Weighing { closing, next, steps, lots: after.proposer_schedule(height) }.set_of(bonds),

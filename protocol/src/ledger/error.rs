@@ -5,7 +5,6 @@ use crate::amount::Amount;
 use crate::bounds::{
     BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX, DUST_UNITS, INPUTS_MAX, MEMO_BYTES_MAX, OUTPUTS_MAX, TRANSACTION_BYTES_MAX,
 };
-use crate::group::Threshold;
 use crate::hash::{BlockHash, Hash, MerkleRoot, Txid};
 use crate::keys::PublicKey;
 use crate::rules::RuleSet;
@@ -97,9 +96,12 @@ pub enum TransactionError {
         /// Hash of the key that must sign.
         owner: Owner,
     },
-    /// L-6, L-13: a signer is not needed, or is a group under rules that have none.
-    #[error("key {0} {cause}", cause = superfluous_because(.0))]
+    /// L-6: a signer is not needed.
+    #[error("key {0} signed, but owns no input and is not the validator of an output")]
     SignerSuperfluous(PublicKey),
+    /// L-6, L-13: a group signs under rules that have none, or without owning an input.
+    #[error("key {0} is a group's, which can sign only from rule set 4 on, and only for inputs that it owns")]
+    GroupNotAllowed(PublicKey),
     /// L-7: the validator of a bond did not sign.
     #[error("output {output} is a bond of validator {validator}, whose key did not sign")]
     ValidatorSignerMissing {
@@ -178,17 +180,9 @@ impl BlockError {
     /// Returns whether this error, in a block decided by a quorum, means that the local UTXO set is
     /// damaged. Txids cover the spent outpoints and their amounts (L-10).
     #[must_use]
-    pub const fn blames_utxo_set(&self) -> bool {
+    pub(crate) const fn blames_utxo_set(&self) -> bool {
         let Self::Transaction { error, .. } = self else { return false };
         matches!(error, TransactionError::MissingInput(_) | TransactionError::WrongAmount { .. })
-    }
-}
-
-/// Returns the cause of [`TransactionError::SignerSuperfluous`]. The enum is released, so groups have no variant.
-const fn superfluous_because(key: &PublicKey) -> &'static str {
-    match Threshold::of(key) {
-        Some(_) => "is a group's, which can sign only from rule set 4 on, and only for inputs that it owns",
-        None => "signed, but owns no input and is not the validator of an output",
     }
 }
 
@@ -198,7 +192,7 @@ impl TransactionError {
     pub const fn may_be_valid_later(&self) -> bool {
         match self {
             Self::MemoTooLong(bytes) => *bytes <= RuleSet::NEWEST.limits().memo_bytes_max,
-            Self::SignerSuperfluous(key) => Threshold::of(key).is_some(),
+            Self::GroupNotAllowed(_) => true,
             _ => false,
         }
     }
@@ -220,7 +214,7 @@ impl TransactionError {
             Self::Unburned { .. } => "unburned",
             Self::SignerOrder(_) => "signer_order",
             Self::SignerMissing { .. } => "signer_missing",
-            Self::SignerSuperfluous(_) => "signer_superfluous",
+            Self::SignerSuperfluous(_) | Self::GroupNotAllowed(_) => "signer_superfluous",
             Self::ValidatorSignerMissing { .. } => "validator_signer_missing",
             Self::BondTooSmall { .. } => "bond_too_small",
             Self::WithdrawalInput { .. } => "withdrawal_input",

@@ -18,7 +18,7 @@ mod transfer;
 mod weights;
 
 pub use crate::genesis::GenesisError;
-pub use block::{BlockParts, apply_block, build_block, build_block_with_rules};
+pub use block::{BlockParts, apply_block, build_block};
 pub use bonds::validators_from_bonds;
 pub use closing::{ClosingError, lists_its_seals, lists_of};
 pub use coinbase::{BlockReward, COINBASE_INPUT, Rewards, coinbase};

@@ -187,7 +187,7 @@ impl ChainState {
 
     /// Returns the height of the block after which validators seal this epoch (E-3).
     #[must_use]
-    pub const fn sealed_from(&self, params: &Params) -> Height {
+    pub(crate) const fn sealed_from(&self, params: &Params) -> Height {
         Height(self.epoch_start.0.saturating_add(self.rules.with(params).params.epoch_blocks).saturating_sub(2))
     }
 
@@ -247,8 +247,8 @@ impl ChainState {
     /// false before rule set 3, which keeps no such record.
     #[must_use]
     pub fn has_signed(&self, key: &PublicKey) -> bool {
-        let Signers { epoch, validators } = &self.signers;
-        *epoch == self.epoch && validators.index_of(key).is_some_and(|index| validators.has_signed(index))
+        let signers = &self.signers;
+        signers.epoch == self.epoch && signers.validators.index_of(key).is_some_and(|index| signers.has_signed(index))
     }
 
     /// Returns whether a key can be punished. It must not be an offender already, and must
@@ -280,7 +280,7 @@ impl ChainState {
         if self.signers.epoch == self.epoch && self.rules.with(params).weight_steps().is_some() {
             self.signers.with_commit(parent_commit)
         } else {
-            Signers { epoch: self.epoch, validators: Arc::clone(&self.validators) }
+            Signers::new(self.epoch, Arc::clone(&self.validators))
         }
     }
 
@@ -365,7 +365,7 @@ pub fn genesis_state(genesis: &Genesis) -> Result<ChainState, GenesisError> {
         seed: genesis.hash().as_block(),
         validators: Arc::clone(&validators),
         next_validators: Arc::clone(&validators), // epochs 0 and 1 share a set (E-6)
-        signers: Signers { epoch: Epoch(0), validators },
+        signers: Signers::new(Epoch(0), validators),
         bonds: Arc::new(bonds),
         offenders: Arc::default(),
         sealed_txids: Arc::default(),

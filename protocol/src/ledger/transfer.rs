@@ -99,7 +99,7 @@ pub(crate) fn check_groups(transaction: &Transaction, rules: RuleSet) -> Result<
     let Some(group) = transaction.body.signers.iter().find(|key| is_group(key)) else { return Ok(()) };
     // Each rule set allows only one of the two lists, so the txid fixes the size that the fee is for.
     if transaction.has_entries() != (rules >= RuleSet::GROUPS) {
-        return Err(TransactionError::SignerSuperfluous(*group));
+        return Err(TransactionError::GroupNotAllowed(*group));
     }
     if transaction.has_entries() {
         // A vote has one signature, so such a validator could never vote.
@@ -228,7 +228,10 @@ fn check_signers(body: &TransactionBody, spent: &[(OutPoint, Utxo)]) -> Result<(
         // Two keys with the same hash are one owner, so the second is superfluous.
         let owns = previous != Some(owner) && owners.binary_search(&owner).is_ok();
         if !owns && validators.binary_search(&key).is_err() {
-            return Err(TransactionError::SignerSuperfluous(key));
+            return Err(match Threshold::of(&key) {
+                Some(_) => TransactionError::GroupNotAllowed(key),
+                None => TransactionError::SignerSuperfluous(key),
+            });
         }
         previous = Some(owner);
     }

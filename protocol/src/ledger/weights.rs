@@ -1,12 +1,13 @@
 //! Voting weight that follows presence, from rule set 3 on (`SPEC.md` V-6 to V-8).
 //!
 //! A key's weight is its weight in the newest known set, so the rule needs no table of its own. The
-//! only other input is the record of who signed in the epoch, which [`super::Signers`] carries.
+//! only other input is the record of who signed in the epoch, which [`Signers`] carries.
 
+use super::Signers;
 use super::bonds::{Backing, backings, select};
 use crate::bounds::{SEATS, SEATS_FOR_NEW_BONDS, VALIDATORS_MAX};
 use crate::keys::PublicKey;
-use crate::mutation::AddedMutation;
+use crate::mutation::{Mutation, is_broken};
 use crate::transaction::{OutPoint, Utxo};
 use crate::validator::{ProposerSchedule, Round, Validator, ValidatorSet, Weight};
 use alloc::vec::Vec;
@@ -15,7 +16,7 @@ use core::cmp::Reverse;
 /// The facts of a closing epoch that decide the set two epochs later.
 pub(super) struct Weighing<'a> {
     /// The set of the closing epoch, with the record of its signers.
-    pub closing: &'a ValidatorSet,
+    pub closing: &'a Signers,
     /// The set of the next epoch.
     pub next: &'a ValidatorSet,
     /// Number of epochs in which a weight goes from 0 to the bond.
@@ -30,7 +31,7 @@ impl Weighing<'_> {
         let keys = backings(bonds);
         let weighted = keys.iter().map(|key| (key.validator.weight, self.weighed(&key.validator)));
         let (mut members, bond_min) = select(weighted, VALIDATORS_MAX - SEATS);
-        if members.is_empty() && !AddedMutation::SeatsAloneVote.is_active() {
+        if members.is_empty() && !is_broken(Mutation::SeatsAloneVote) {
             // Seats alone must not take over: none of them has been seen to sign (E-6).
             let stays = |member: &&Validator| !member.weight.is_seat();
             members = self.next.members().iter().filter(stays).take(VALIDATORS_MAX - SEATS).copied().collect();
@@ -46,16 +47,16 @@ impl Weighing<'_> {
     /// Returns a key with its new weight in place of its bond (V-6).
     fn weighed(&self, bonded: &Validator) -> Validator {
         let bond = bonded.weight.0;
-        let step = if AddedMutation::WeightReturnsAtOnce.is_active() { bond } else { bond.div_ceil(self.steps) };
+        let step = if is_broken(Mutation::WeightReturnsAtOnce) { bond } else { bond.div_ceil(self.steps) };
         let before = Some(self.next.weight_of(&bonded.key)).filter(|weight| !weight.is_seat()).unwrap_or_default().0;
-        let after = match self.closing.index_of(&bonded.key) {
-            None if AddedMutation::WeightWithoutSignature.is_active() => before.saturating_add(step),
+        let after = match self.closing.validators.index_of(&bonded.key) {
+            None if is_broken(Mutation::WeightWithoutSignature) => before.saturating_add(step),
             None => before,
             Some(index) if self.closing.has_signed(index) => before.saturating_add(step),
-            Some(_) if AddedMutation::AbsentWeightStays.is_active() => before,
+            Some(_) if is_broken(Mutation::AbsentWeightStays) => before,
             Some(_) => before.saturating_sub(bond.div_ceil(self.steps)),
         };
-        let most = if AddedMutation::WeightAboveBond.is_active() { u64::MAX } else { bond };
+        let most = if is_broken(Mutation::WeightAboveBond) { u64::MAX } else { bond };
         let weight = Some(Weight(after.min(most))).filter(|weight| !weight.is_seat()).unwrap_or_default();
         Validator { weight, ..*bonded }
     }

@@ -30,7 +30,7 @@ impl Thresholds {
 
     /// Returns the minimum number of votes that changes the preference.
     #[must_use]
-    pub const fn alpha_preference(&self) -> u64 {
+    pub(crate) const fn alpha_preference(&self) -> u64 {
         self.alpha_preference
     }
 

@@ -29,7 +29,7 @@ impl<C: Copy + Ord> Snowball<C> {
 
     /// Returns whether the preference is finalized, after which it never changes.
     #[must_use]
-    pub const fn is_finalized(&self) -> bool {
+    pub(crate) const fn is_finalized(&self) -> bool {
         self.snowflake.finalized
     }
 

@@ -4,8 +4,6 @@ mod set;
 #[cfg(test)]
 pub(crate) mod testing;
 
-#[doc(no_inline)]
-pub use crate::compat::Turns;
 pub use set::{ProposerSchedule, ValidatorIndex, ValidatorSet};
 
 use crate::address::Owner;

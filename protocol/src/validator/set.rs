@@ -1,7 +1,6 @@
 //! The validators of one epoch: quorums and proposers (`SPEC.md` V-1…V-3).
 
 use super::{Height, Round, Validator, Weight};
-use crate::bitmap::Bitmap;
 use crate::bounds::VALIDATORS_MAX;
 use crate::codec::{encode_as_field, first_bytes};
 use crate::hash::{BlockHash, Domain, Hash, hash_bytes, hash_of};
@@ -38,27 +37,11 @@ impl ProposerSchedule {
 
 /// The validators of one epoch, sorted by key. Encoded as a list of members; decoding rejects lists
 /// that violate V-1.
-#[derive(Clone, Debug, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(from = "Members")]
 pub struct ValidatorSet {
     validators: Vec<Validator>,
     total: Weight,
-    /// Members that have signed in the epoch (V-6). It belongs to [`crate::ledger::Signers`], whose
-    /// released fields cannot grow, and is no part of the set's encoding, hash or equality.
-    #[serde(skip)]
-    signed: Bitmap,
-}
-
-impl PartialEq for ValidatorSet {
-    fn eq(&self, other: &Self) -> bool {
-        self.validators == other.validators
-    }
-}
-
-impl core::hash::Hash for ValidatorSet {
-    fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
-        self.validators.hash(state);
-    }
 }
 
 encode_as_field!(ValidatorSet, validators: Vec<Validator>, ValidatorSet::in_form);
@@ -84,7 +67,7 @@ impl ValidatorSet {
         validators.sort_by_key(|validator| validator.key);
         validators.dedup_by_key(|validator| validator.key);
         let total = validators.iter().fold(0_u64, |sum, validator| sum.saturating_add(validator.weight.0));
-        Self { validators, total: Weight(total), signed: Bitmap::default() }
+        Self { validators, total: Weight(total) }
     }
 
     /// Creates a set from a list that is already in canonical form (V-1), or returns `None`.
@@ -193,21 +176,6 @@ impl ValidatorSet {
     #[must_use]
     pub fn hash(&self) -> Hash {
         Hash(hash_of(Domain::Validators, &self.validators))
-    }
-
-    /// Returns the positions of the members that have signed in the epoch.
-    pub(crate) const fn signed(&self) -> &Bitmap {
-        &self.signed
-    }
-
-    /// Returns whether the member at `index` has signed in the epoch.
-    pub(crate) fn has_signed(&self, index: ValidatorIndex) -> bool {
-        self.signed.contains(index.into())
-    }
-
-    /// Returns the set with this record of the members that have signed.
-    pub(crate) fn with_signed(self, signed: Bitmap) -> Self {
-        Self { signed, ..self }
     }
 }
 

@@ -48,7 +48,8 @@ fn chain(blocks: usize) -> Blocks {
         let (mut parent_commit, mut chain) = (None, Vec::new());
         for _ in 0..1_500 {
             let parts = BlockParts { parent_commit, ..BlockParts::default() };
-            let (block, delta) = build_block(&state, &genesis.params, &ledger, 0, keys[0].public(), parts).unwrap();
+            let (block, delta) =
+                build_block(&state, &genesis.params, &ledger, 0, keys[0].public(), parts, state.rules).unwrap();
             let commit = commit(&block.header);
             parent_commit = Some(commit.clone());
             ledger.push(&Arc::new(delta.clone()));

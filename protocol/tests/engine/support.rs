@@ -326,7 +326,7 @@ impl Node {
         let evidence: Vec<_> = self.evidence.iter().cloned().map(Arc::new).collect();
         let parts = BlockParts { parent_commit: commit, transactions: &bodies, seals, evidence: &evidence };
         let ledger = self.engine.ledger_mut().clone();
-        let (block, _) = build_block(&state, &params, &ledger, time_ms, proposer.public(), parts).unwrap();
+        let (block, _) = build_block(&state, &params, &ledger, time_ms, proposer.public(), parts, state.rules).unwrap();
         Proposal::sign(Round(round), None, compact(block), &proposer, &genesis().hash())
     }
 

@@ -174,7 +174,7 @@ pub fn carried_state() -> CarriedState {
         due_ms: 1_767_225_599_000,
         epoch_start: Height(2),
         seed: BlockHash([0x5e; 32]),
-        signers: Signers { epoch: Epoch(1), validators: Arc::clone(&set) },
+        signers: Signers::new(Epoch(1), Arc::clone(&set)),
         next_validators: set,
         offenders: Arc::new([(key(13).public(), offender)].into()),
         sealed_txids: Arc::new(vec![payment().txid()]),

@@ -161,8 +161,16 @@ fn a_small_transaction_still_fits_where_a_large_one_does_not() {
 fn a_proposer_whose_clock_is_behind_takes_the_time_at_which_the_block_is_due() {
     let chain = Chain::new();
     let proposer = chain.state.validators.members()[0].key;
-    let (block, _) =
-        build_block(&chain.state, &chain.genesis.params, &chain.utxos, 0, proposer, BlockParts::default()).unwrap();
+    let (block, _) = build_block(
+        &chain.state,
+        &chain.genesis.params,
+        &chain.utxos,
+        0,
+        proposer,
+        BlockParts::default(),
+        chain.state.rules,
+    )
+    .unwrap();
     assert_eq!(block.header.time_ms, chain.state.time_ms + chain.genesis.params.block_interval_ms);
     assert!(chain.validate(&block).is_ok());
 }
@@ -236,6 +244,7 @@ fn a_failure_of_storage_is_not_blamed_on_the_block() {
         0,
         proposer,
         BlockParts { transactions: &transactions, ..BlockParts::default() },
+        chain.state.rules,
     );
     assert_eq!(built.unwrap_err(), Unavailable);
 }

@@ -78,7 +78,9 @@ fn a_network_for_everybody_needs_three_validators_and_a_devnet_one() {
         genesis.network = network;
         genesis.outputs = (0..validators).map(|n| bond(n, validator_key(n).public(), BOND)).collect();
         // A second bond of the same validator makes no second validator.
-        genesis.outputs.extend((validators > 0).then(|| bond(9, validator_key(0).public(), BOND)));
+        if validators > 0 {
+            genesis.outputs.push(bond(9, validator_key(0).public(), BOND));
+        }
         genesis_state(&genesis).map(|state| state.validators.len())
     };
     let few = |network, found, needed| Err(GenesisError::TooFewValidators { found, needed, network });

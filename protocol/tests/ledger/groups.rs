@@ -34,7 +34,7 @@ fn the_long_list_is_valid_from_rule_set_4_on_and_the_short_one_until_then_l_13()
         let [allowed, refused] = if rules >= RuleSet::GROUPS { [long, short] } else { [short, long] };
         assert_eq!(chain.check(&allowed).unwrap().bytes, allowed.encoded_len());
         let error = chain.check(&refused).unwrap_err();
-        assert_eq!(error, TransactionError::SignerSuperfluous(team.key()));
+        assert_eq!((&error, error.code()), (&TransactionError::GroupNotAllowed(team.key()), "signer_superfluous"));
         assert!(error.may_be_valid_later() && error.to_string().contains("rule set 4"), "{error}");
         assert_eq!(chain.build(&[refused, allowed.clone()]).0.transactions, [allowed]);
     }

@@ -176,7 +176,7 @@ impl Chain {
             seals: &self.seals,
             evidence: &self.evidence,
         };
-        build_block(&self.state, &self.genesis.params, &self.utxos, time_ms, proposer, parts).unwrap()
+        build_block(&self.state, &self.genesis.params, &self.utxos, time_ms, proposer, parts, self.state.rules).unwrap()
     }
 
     /// Validates a block.

@@ -9,7 +9,7 @@ use timecoin_protocol::codec::{DecodeError, decode, encode};
 use timecoin_protocol::finality::Seal;
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::{PublicKey, SecretKey, Signature};
-use timecoin_protocol::ledger::{BlockParts, ChainState, Signers, build_block_with_rules};
+use timecoin_protocol::ledger::{BlockParts, ChainState, Signers, build_block};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::validator::Weight;
@@ -83,7 +83,7 @@ impl Network {
         let parts = BlockParts { parent_commit, transactions: &transactions, seals: &seals, evidence: &[] };
         let proposer = state.validators.members()[0].key;
         let wanted = state.rules.next().unwrap_or(state.rules).min(RuleSet::PRESENCE);
-        let (block, built) = build_block_with_rules(state, &genesis.params, utxos, 0, proposer, parts, wanted).unwrap();
+        let (block, built) = build_block(state, &genesis.params, utxos, 0, proposer, parts, wanted).unwrap();
         assert_eq!(block.transactions.len(), transactions.len());
         assert_eq!(self.chain.validate(&block).unwrap(), built);
         self.chain.advance(&built);

@@ -68,7 +68,7 @@ def _parser() -> argparse.ArgumentParser:
     add("scenarios", metavar="SCENARIO", nargs="*", default=[], help="a name from the list below")
     add("--all", action="store_true", help="run every scenario")
     add("--jobs", metavar="N", type=int, default=1, help="scenarios that run side by side (default: 1)")
-    add("--old", metavar="OLD_BIN_DIR", type=_absolute, help="directory with timed and time-cli of an older release")
+    add("--old", metavar="OLD_BIN_DIR", type=_absolute, help="directory with timed and time-cli of the last release")
     logs = os.environ.get("LAB_LOGS") or None
     add("--logs", metavar="DIR", type=_absolute, default=logs, help="keep all logs in DIR/SCENARIO [LAB_LOGS]")
     level = os.environ.get("LAB_LOG_LEVEL", "info")
@@ -86,7 +86,7 @@ def _input_problems(options: Options) -> list[str]:
     if options.old:
         problems += preflight.program_problems("--old", options.old, preflight.OLD_PROGRAMS)
     if options.old == options.bin_dir:
-        problems.append("--old is the same directory as BIN_DIR; name the programs of an older release")
+        problems.append("--old is the same directory as BIN_DIR; name the programs of the last release")
     if options.logs:
         problems += preflight.directory_problems("--logs", options.logs)
     if options.jobs < 1:
@@ -125,7 +125,7 @@ def _play_all(options: Options, scenarios: list[Scenario]) -> list[Status]:
 
 def _play(options: Options, scenario: Scenario) -> Result:
     if scenario.needs_old and not options.old:
-        return Result(Status.NEEDS_OLD, "not run: it has nodes of an older release")
+        return Result(Status.NEEDS_OLD, "not run: it has nodes of the last release")
     job = Job(
         scenario=scenario.name,
         bin_dir=str(options.bin_dir),

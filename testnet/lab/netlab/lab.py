@@ -43,7 +43,7 @@ class Lab:
             self.say("   log:", line[:400])
 
     def node(self, site: Site | None = None, *, inner: bool = False, old: bool = False) -> Node:
-        """Makes a node at a new public site or at `site`: behind it if `inner`, of the older release if `old`."""
+        """Makes a node at a new public site or at `site`: behind it if `inner`, of the last release if `old`."""
         bin_dir = self._old_bin_dir if old else self.bin_dir
         if bin_dir is None:
             raise LabError("a scenario with old nodes must be declared with @scenario_with_old")
@@ -92,7 +92,7 @@ class Lab:
         """Declares the validators as operators do, and funds `accounts`, or else the test accounts.
 
         The addresses decide the kind of network, so the test accounts make a devnet.
-        If an old node has been made, the older release writes the files, so that both releases can read them.
+        If an old node has been made, the last release writes the files, so that both releases can read them.
         """
         old_nodes = [node for node in self._nodes if node.bin_dir != self.bin_dir]
         timed = (old_nodes[0].bin_dir if old_nodes else self.bin_dir) / "timed"

@@ -44,10 +44,10 @@ def long_scenario(play: Callable[[Lab], Verdict]) -> Scenario:
 
 
 def scenario_with_old(play: Callable[[Lab], Verdict]) -> Scenario:
-    """Declares a scenario that has nodes of an older release."""
+    """Declares a scenario that has nodes of the last release."""
     return Scenario(play, needs_old=True)
 
 
 def benchmark(play: Callable[[Lab], Verdict]) -> Scenario:
-    """Declares a scenario that takes a series of measurements, beside an older release."""
+    """Declares a scenario that takes a series of measurements, beside the last release."""
     return Scenario(play, needs_old=True, seconds_max=600)

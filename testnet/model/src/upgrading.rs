@@ -20,7 +20,7 @@ use timecoin_protocol::engine::{Effect, Input, MemoryLedger, Past, PeerTag, Reco
 use timecoin_protocol::finality::Seal;
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::keys::Verified;
-use timecoin_protocol::ledger::{BlockParts, build_block, build_block_with_rules};
+use timecoin_protocol::ledger::{BlockParts, build_block};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::{Epoch, Height, Round};
@@ -105,8 +105,16 @@ impl Upgrading {
         let bonds = keys.iter().map(|key| bond(key.public(), BOND_UNITS_MIN));
         let network = Network::new(devnet("upgrading", 2, bonds.chain([coin(&payer.public(), 100_000)])), keys.clone());
         let (params, ledger) = (&network.genesis.params, MemoryLedger::new(network.genesis.utxos()));
-        let (block, delta) = build_block(&network.state, params, &ledger, 0, keys[0].public(), BlockParts::default())
-            .expect("in memory");
+        let (block, delta) = build_block(
+            &network.state,
+            params,
+            &ledger,
+            0,
+            keys[0].public(),
+            BlockParts::default(),
+            network.state.rules,
+        )
+        .expect("in memory");
         let first = decided(&network, block, 0..4);
         let seal = |key| Arc::new(Seal::sign(Epoch(0), Vec::new(), key, &network.hash));
         let seals: Vec<_> = network.validators.iter().map(seal).collect();
@@ -115,7 +123,7 @@ impl Upgrading {
             let key = &network.validators[turn];
             let parts =
                 BlockParts { parent_commit: Some(first.commit.clone()), seals: &seals, ..BlockParts::default() };
-            let built = build_block_with_rules(&delta.state, params, &ledger, 0, key.public(), parts, rules);
+            let built = build_block(&delta.state, params, &ledger, 0, key.public(), parts, rules);
             Proposal::sign(Round(0), None, compact(built.expect("in memory").0), key, &network.hash)
         };
         let both = [Some(RuleSet::FIRST), RuleSet::FIRST.next()].into_iter().flatten();

@@ -15,7 +15,7 @@ use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::finality::Seal;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::{PublicKey, SecretKey, Signature};
-use timecoin_protocol::ledger::{BlockParts, ChainState, build_block_with_rules, genesis_state};
+use timecoin_protocol::ledger::{BlockParts, ChainState, build_block, genesis_state};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::validator::{Round, ValidatorSet};
@@ -129,7 +129,7 @@ impl Weighing {
         let parent_commit = (state.height.0 > 0).then_some(commit);
         let parts = BlockParts { parent_commit, transactions, seals: &seals, evidence: &[] };
         let rules = state.rules.next().unwrap_or(state.rules).min(RuleSet::PRESENCE);
-        let built = build_block_with_rules(state, &self.genesis.params, utxos, 0, signers[0], parts, rules);
+        let built = build_block(state, &self.genesis.params, utxos, 0, signers[0], parts, rules);
         let (block, delta) = built.expect("in memory");
         assert_eq!(block.transactions.len(), transactions.len(), "the model's transactions are valid");
         let mut utxos = utxos.clone();

@@ -12,7 +12,7 @@ use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::upgrading::Upgrading;
 use timecoin_model::walk::walk;
 use timecoin_model::weights::Weighing;
-use timecoin_protocol::mutation::{AddedMutation, Mutation};
+use timecoin_protocol::mutation::Mutation;
 
 /// A mutation that is not caught within this time counts as missed.
 const LIMITS: Limits = Limits { threads: 1, time: Duration::from_secs(120), until_broken: true };
@@ -115,21 +115,14 @@ const fn look(mutation: Mutation) -> (&'static str, Look) {
         Mutation::OldRulesAfterChange => ("U-3", Look::Upgrading),
         Mutation::SigningOnHold => ("N-24", Look::Upgrading),
         Mutation::ProofWithoutQuorum => ("R-16", Look::Walking(Bounds { byzantine_turn: 1, rounds: 1, ..ONE_ROUND })),
-    }
-}
-
-/// Returns the rule and search strategy of an added mutation.
-fn look_added(mutation: AddedMutation) -> (&'static str, Look) {
-    match mutation {
-        AddedMutation::HistoryDroppedWithBlocks
-        | AddedMutation::SigningBelowHistoryTip
-        | AddedMutation::StaleHistoryAccepted => ("D-16", Look::Losing),
-        AddedMutation::WeightWithoutSignature
-        | AddedMutation::WeightReturnsAtOnce
-        | AddedMutation::AbsentWeightStays
-        | AddedMutation::WeightAboveBond => ("V-6", Look::Weighing),
-        AddedMutation::SeatsAloneVote => ("E-6", Look::Weighing),
-        other => panic!("no check is named for {other:?}"),
+        Mutation::HistoryDroppedWithBlocks | Mutation::SigningBelowHistoryTip | Mutation::StaleHistoryAccepted => {
+            ("D-16", Look::Losing)
+        }
+        Mutation::WeightWithoutSignature
+        | Mutation::WeightReturnsAtOnce
+        | Mutation::AbsentWeightStays
+        | Mutation::WeightAboveBond => ("V-6", Look::Weighing),
+        Mutation::SeatsAloneVote => ("E-6", Look::Weighing),
     }
 }
 
@@ -149,10 +142,6 @@ fn every_broken_rule_is_noticed() {
     for &mutation in Mutation::ALL {
         Mutation::set(Some(mutation));
         table += &noticed(mutation.name(), look(mutation));
-    }
-    for &mutation in AddedMutation::ALL {
-        mutation.set();
-        table += &noticed(mutation.name(), look_added(mutation));
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/MUTATIONS.md");
     let text = std::fs::read_to_string(&path).unwrap();

@@ -13,6 +13,5 @@ mod report;
 mod run;
 mod strangers;
 
-pub use attack::Attack;
-pub use report::{MEMORY_BYTES_MAX, NEWCOMER_MS_MAX, Report, Row, SLOWDOWN_MAX};
+pub use report::Report;
 pub use run::{Options, run};

@@ -15,7 +15,7 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use timecoin_node::network::RequestKind;
-use timecoin_node::open_files;
+use timecoin_node::platform::allow_many_files;
 use timecoin_protocol::bitmap::Bitmap;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::{Height, Round};
@@ -55,7 +55,7 @@ pub struct Options {
 /// # Errors
 /// A node exits or does not answer. Violations are in the report instead.
 pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, Failure> {
-    open_files::allow_many();
+    allow_many_files();
     let mut nodes = Cluster::start(cluster).await?;
     // Fill some blocks for the attackers to request.
     let filling = Options { rate: FILLING_RATE, ..*options };
@@ -133,7 +133,7 @@ async fn measure(
         newcomer(&target?, way).await
     };
     let attacked = async {
-        tokio::join!(run.send(), join_all(spending));
+        tokio::join!(run.send(None), join_all(spending));
         drop(strangers);
     };
     let ((), newcomer_ms) = tokio::join!(attacked, amid);

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::thread;
-use timecoin_node::priority::{BEHIND_EVERYBODY, stand_back};
+use timecoin_node::platform::{BEHIND_EVERYBODY, lower_priority};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -21,7 +21,7 @@ impl Strangers {
     /// A thread could not be spawned.
     pub fn start(begin: impl FnOnce(&mut JoinSet<()>) + Send + 'static) -> io::Result<Self> {
         let runtime =
-            Builder::new_multi_thread().enable_all().on_thread_start(|| stand_back(BEHIND_EVERYBODY)).build()?;
+            Builder::new_multi_thread().enable_all().on_thread_start(|| lower_priority(BEHIND_EVERYBODY)).build()?;
         let (stop, stopped) = oneshot::channel::<()>();
         // Dropping a runtime waits for its threads, which an async task may not do.
         thread::Builder::new().name("strangers".to_owned()).spawn(move || {

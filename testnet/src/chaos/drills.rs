@@ -6,7 +6,7 @@
 
 use super::dates::DateShift;
 use super::fleet::Fleet;
-use super::halts::{Accident, future_date, lost_data};
+use super::halts::{future_date, lost_data};
 use super::logs::complaints;
 use super::strangers::Stage;
 use crate::cluster::{ClusterOptions, NodeProcess, node_arguments};
@@ -14,7 +14,6 @@ use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::rpc::{BlockInfo, NodeClient};
 use clap::ValueEnum;
-use clap::builder::PossibleValue;
 use serde_json::json;
 use std::io::Write as _;
 use std::path::Path;
@@ -42,40 +41,22 @@ pub enum Drill {
     Dates,
     /// A new node joins by snapshot over QUIC. Waits for epoch 8, so use a low --epoch-blocks.
     Joins,
+    /// A third of the validators or more start with an empty data directory; every second time, the old one returns.
+    LostData,
+    /// The date of all validators is a year ahead for two seconds (Linux; needs `cc`).
+    FutureDate,
+    /// Three strangers bond, vote and vanish, and one returns. Takes 70 epochs, so use a low --epoch-blocks.
+    Strangers,
+    /// Over a third of all bonds is for a key that no node runs. Takes five epochs.
+    BondWithoutNode,
 }
 
-/// Anything that a run stages between episodes. [`Drill`] is released and cannot grow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum AnyDrill {
-    /// A drill.
-    Drill(Drill),
-    /// An accident.
-    Accident(Accident),
-}
-
-impl ValueEnum for AnyDrill {
-    fn value_variants<'a>() -> &'a [Self] {
-        &[
-            Self::Drill(Drill::Logs),
-            Self::Drill(Drill::Dates),
-            Self::Drill(Drill::Joins),
-            Self::Accident(Accident::LostData),
-            Self::Accident(Accident::FutureDate),
-            Self::Accident(Accident::Strangers),
-            Self::Accident(Accident::BondWithoutNode),
-        ]
+impl Drill {
+    /// Returns whether this is an accident that could halt the network.
+    pub(super) const fn is_accident(self) -> bool {
+        !matches!(self, Self::Logs | Self::Dates | Self::Joins)
     }
 
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        match self {
-            Self::Drill(drill) => drill.to_possible_value(),
-            Self::Accident(accident) => accident.to_possible_value(),
-        }
-    }
-}
-
-impl AnyDrill {
     /// Runs the drill. `round` counts earlier runs of it, and selects nodes and variants.
     pub(super) async fn run(
         self,
@@ -88,18 +69,14 @@ impl AnyDrill {
         let victims: Vec<usize> = (0..cluster.nodes).cycle().skip(round).take(count).collect();
         let is_even = round.is_multiple_of(2);
         match self {
-            Self::Drill(Drill::Logs) => logs(fleet, &victims).await,
-            Self::Drill(Drill::Dates) => {
-                dates(fleet, &victims, if is_even { SHIFT_SECONDS } else { -SHIFT_SECONDS }).await
-            }
-            Self::Drill(Drill::Joins) => join(fleet, cluster).await,
+            Self::Logs => logs(fleet, &victims).await,
+            Self::Dates => dates(fleet, &victims, if is_even { SHIFT_SECONDS } else { -SHIFT_SECONDS }).await,
+            Self::Joins => join(fleet, cluster).await,
             // The only validator has no peer to fetch blocks from.
-            Self::Accident(Accident::LostData) => lost_data(fleet, &victims, !is_even || cluster.nodes == 1).await,
-            Self::Accident(Accident::FutureDate) => {
-                future_date(fleet, cluster.nodes, Duration::from_millis(cluster.block_time_ms)).await
-            }
-            Self::Accident(Accident::Strangers) => Stage { fleet, cluster, endpoints }.vanishing_strangers().await,
-            Self::Accident(Accident::BondWithoutNode) => Stage { fleet, cluster, endpoints }.bond_without_node().await,
+            Self::LostData => lost_data(fleet, &victims, !is_even || cluster.nodes == 1).await,
+            Self::FutureDate => future_date(fleet, cluster.nodes, Duration::from_millis(cluster.block_time_ms)).await,
+            Self::Strangers => Stage { fleet, cluster, endpoints }.vanishing_strangers().await,
+            Self::BondWithoutNode => Stage { fleet, cluster, endpoints }.bond_without_node().await,
         }
     }
 }

@@ -83,7 +83,7 @@ impl Fleet {
     ///
     /// # Errors
     /// A node does not recover, or exits unexpectedly.
-    pub async fn suffer(&mut self, faults: &[Fault], tally: &Tally) -> Result<(), Failure> {
+    pub(crate) async fn suffer(&mut self, faults: &[Fault], tally: &Tally) -> Result<(), Failure> {
         let work = self.ships.iter_mut().filter_map(|ship| {
             let fault = faults.iter().find(|fault| fault.node == ship.index)?;
             Some(ship.suffer(*fault, tally))
@@ -180,7 +180,7 @@ impl Fleet {
 ///
 /// # Errors
 /// A node is down.
-pub fn clients(doors: &Doors) -> Result<Vec<Arc<NodeClient>>, Failure> {
+pub(crate) fn clients(doors: &Doors) -> Result<Vec<Arc<NodeClient>>, Failure> {
     let client = |door: &watch::Sender<Option<Arc<NodeClient>>>| door.borrow().clone();
     let all: Option<Vec<_>> = doors.iter().map(client).collect();
     all.ok_or(Failure::Timeout { what: "every node up", seconds: 0 })

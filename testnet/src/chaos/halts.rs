@@ -12,20 +12,6 @@ const YEAR_SECONDS: i64 = 365 * 86_400;
 /// Duration of the wrong date, unless two blocks take longer.
 const WRONG_DATE: Duration = Duration::from_secs(2);
 
-/// A halting accident, which a chaos run stages after an episode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-#[non_exhaustive]
-pub enum Accident {
-    /// A third of the validators or more start with an empty data directory; every second time, the old one returns.
-    LostData,
-    /// The date of all validators is a year ahead for two seconds (Linux; needs `cc`).
-    FutureDate,
-    /// Three strangers bond, vote and vanish, and one returns. Takes 70 epochs, so use a low --epoch-blocks.
-    Strangers,
-    /// Over a third of all bonds is for a key that no node runs. Takes five epochs.
-    BondWithoutNode,
-}
-
 /// Stops the validators `victims` together, and starts them with an empty data directory, as with
 /// an unmounted disk. With `is_remounted` they then start again with the old one.
 pub(super) async fn lost_data(fleet: &mut Fleet, victims: &[usize], is_remounted: bool) -> Result<(), Failure> {

@@ -23,12 +23,10 @@ mod strangers;
 mod traffic;
 mod witness;
 
-pub use drills::{AnyDrill, Drill};
+pub use drills::Drill;
 pub use faults::{Episode, Fault, Faults, Kind};
 pub use fleet::{Doors, Fleet, greatest_height};
-pub use halts::Accident;
 pub use logs::complaints;
 pub use report::{Payments, Report};
-pub(crate) use run::run_with_readers;
-pub use run::{Options, run, run_for_blocks, run_with_any_drills, run_with_drills};
+pub use run::{Options, run};
 pub use traffic::{Outcome, Traffic};

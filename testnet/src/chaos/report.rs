@@ -1,9 +1,8 @@
 //! The faults and results of a chaos run.
 
-use super::drills::{AnyDrill, Drill};
+use super::drills::Drill;
 use super::faults::Kind;
 use super::followers::Gaps;
-use super::halts::Accident;
 use crate::load::Latency;
 use crate::load::bank::Readings;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
@@ -46,6 +45,8 @@ pub struct Harm {
     pub wrong_dates: u64,
     /// Nodes that joined by snapshot.
     pub joins: u64,
+    /// Drills with lost data, or with bonds whose nodes are absent.
+    pub accidents: u64,
 }
 
 impl Tally {
@@ -69,13 +70,13 @@ impl Tally {
         self.counts().harm.cut_off += 1;
     }
 
-    pub fn drill(&self, drill: AnyDrill) {
+    pub fn drill(&self, drill: Drill) {
         let harm = &mut self.counts().harm;
         match drill {
-            AnyDrill::Drill(Drill::Logs) => harm.broken_logs += 1,
-            AnyDrill::Drill(Drill::Dates) | AnyDrill::Accident(Accident::FutureDate) => harm.wrong_dates += 1,
-            AnyDrill::Drill(Drill::Joins) => harm.joins += 1,
-            AnyDrill::Accident(_) => {} // `Harm` is released and cannot grow
+            Drill::Logs => harm.broken_logs += 1,
+            Drill::Dates | Drill::FutureDate => harm.wrong_dates += 1,
+            Drill::Joins => harm.joins += 1,
+            Drill::LostData | Drill::Strangers | Drill::BondWithoutNode => harm.accidents += 1,
         }
     }
 
@@ -154,7 +155,7 @@ pub struct Payments {
 }
 
 /// The report of a chaos run.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Debug, Serialize)]
 pub struct Report {
     /// Number of nodes.
     pub nodes: usize,
@@ -174,20 +175,13 @@ pub struct Report {
     pub blocks: u64,
     /// Violations found; empty on success.
     pub violations: Vec<String>,
-}
-
-/// A report with the field that [`Report`] cannot gain.
-#[derive(Debug, Serialize)]
-pub(crate) struct WithReadings {
-    #[serde(flatten)]
-    pub(crate) report: Report,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) readers: Option<Readings>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) gaps: Option<Gaps>,
 }
 
-impl fmt::Display for WithReadings {
+impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(readings) = &self.readers {
             writeln!(f, "{readings}")?;
@@ -195,12 +189,6 @@ impl fmt::Display for WithReadings {
         if let Some(gaps) = &self.gaps {
             writeln!(f, "{gaps}")?;
         }
-        self.report.fmt(f)
-    }
-}
-
-impl fmt::Display for Report {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut table = Table::new();
         table.load_style(UTF8_BORDERS_ONLY).set_header(["chaos", ""]);
         for (name, value) in self.rows() {

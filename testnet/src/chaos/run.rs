@@ -1,17 +1,17 @@
 //! Runs a chaos test from funding to the final checks.
 
-use super::drills::{AnyDrill, Drill};
+use super::drills::Drill;
 use super::faults::Faults;
 use super::fleet::Fleet;
 use super::followers::Followers;
 use super::logs::complaints;
-use super::report::{Report, Tally, WithReadings};
+use super::report::{Report, Tally};
 use super::traffic::{Outcome, Traffic};
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
 use crate::load::Shape;
-use crate::load::bank::{GROUP_ACCOUNTS_MAX, Readers, Readings};
+use crate::load::bank::{GROUP_ACCOUNTS_MAX, Readings};
 use std::time::{Duration, Instant};
 
 /// Share of payments that spend an output that is not yet in a block.
@@ -23,7 +23,7 @@ const _: () = assert!(ACCOUNTS <= GROUP_ACCOUNTS_MAX, "readers ask for all accou
 const SECONDS_FACTOR_MAX: u32 = 4;
 
 /// Options of a chaos run.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Options {
     /// Duration of the load, in seconds. Faults last at least as long.
     pub seconds: u64,
@@ -37,62 +37,27 @@ pub struct Options {
     pub seed: u64,
     /// Time allowed for payments to settle after the last fault.
     pub settle: Duration,
+    /// Minimum number of new blocks. Faults continue until it is reached.
+    pub blocks: u64,
+    /// Drills, of which one in turn follows each episode. Each runs at least once.
+    pub drills: Vec<Drill>,
+    /// Number of clients that check the answers about money.
+    pub readers: usize,
+    /// Number of further nodes. If there are any, the faults hit them instead of the validators.
+    pub followers: usize,
 }
 
 /// Starts a network from `cluster`, injects faults, and checks the result.
 ///
 /// # Errors
-/// A node did not recover, or exited unexpectedly. Violations are in the report instead.
+/// A node did not recover or exited unexpectedly, or the network did not get through a drill. Violations are in the
+/// report instead.
 pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, Failure> {
-    run_with_drills(cluster, options, &[]).await
-}
-
-/// Like [`run`], but the faults also go on until the chain has grown by `blocks`. Public only for the tests.
-///
-/// # Errors
-/// As [`run`].
-#[doc(hidden)]
-pub async fn run_for_blocks(cluster: &ClusterOptions, options: &Options, blocks: u64) -> Result<Report, Failure> {
-    let mut run = Run::start(cluster, *options, 0).await?;
-    run.height_min = run.fleet.height().await + blocks;
-    Ok(Box::pin(run.finish(cluster, &[], 0)).await?.report)
-}
-
-/// Like [`run`], with one of `drills` in turn after each episode. Each runs at least once.
-///
-/// # Errors
-/// As [`run`], or the network did not get through a drill.
-pub async fn run_with_drills(cluster: &ClusterOptions, options: &Options, drills: &[Drill]) -> Result<Report, Failure> {
-    let drills: Vec<AnyDrill> = drills.iter().copied().map(AnyDrill::Drill).collect();
-    run_with_any_drills(cluster, options, &drills).await
-}
-
-/// Like [`run_with_drills`], with accidents among the drills.
-///
-/// # Errors
-/// As [`run_with_drills`].
-pub async fn run_with_any_drills(
-    cluster: &ClusterOptions,
-    options: &Options,
-    drills: &[AnyDrill],
-) -> Result<Report, Failure> {
-    Ok(run_with_readers(cluster, options, drills, 0, 0).await?.report)
-}
-
-/// Like [`run_with_any_drills`], while `readers` clients check the answers about money. With `followers`,
-/// the faults hit that many further nodes instead of the validators.
-pub(crate) async fn run_with_readers(
-    cluster: &ClusterOptions,
-    options: &Options,
-    drills: &[AnyDrill],
-    readers: usize,
-    followers: usize,
-) -> Result<WithReadings, Failure> {
     // Drills use short epochs, and the checks need all blocks: validators must not skip any.
-    let archive = (!drills.is_empty()).then(|| "node.archive=true".to_owned());
+    let archive = (!options.drills.is_empty()).then(|| "node.archive=true".to_owned());
     let settings = cluster.settings.iter().cloned().chain(archive).collect();
     let cluster = &ClusterOptions { settings, ..cluster.clone() };
-    Box::pin(Run::start(cluster, *options, readers).await?.finish(cluster, drills, followers)).await
+    Box::pin(Run::start(cluster, options.clone()).await?.finish(cluster)).await
 }
 
 struct Run {
@@ -100,7 +65,6 @@ struct Run {
     fleet: Fleet,
     tally: Tally,
     traffic: Traffic,
-    readers: Option<Readers>,
     endpoints: Endpoints,
     /// The height until which faults go on, at least.
     height_min: u64,
@@ -108,7 +72,7 @@ struct Run {
 
 impl Run {
     /// Starts the nodes, and begins to send payments.
-    async fn start(cluster: &ClusterOptions, options: Options, readers: usize) -> Result<Self, Failure> {
+    async fn start(cluster: &ClusterOptions, options: Options) -> Result<Self, Failure> {
         let started = Cluster::start(cluster).await?;
         let endpoints = started.endpoints().clone();
         let fleet = Fleet::new(started, cluster).await?;
@@ -122,20 +86,16 @@ impl Run {
             chains: CHAINED,
             seed: options.seed,
         };
-        let (traffic, readers) = Traffic::start_with_readers(fleet.doors(), &endpoints, &shape, readers).await?;
-        Ok(Self { options, fleet, tally: Tally::default(), traffic, readers, endpoints, height_min: 0 })
+        let traffic = Traffic::start(fleet.doors(), &endpoints, &shape, options.readers).await?;
+        let height_min = if options.blocks > 0 { fleet.height().await + options.blocks } else { 0 };
+        Ok(Self { options, fleet, tally: Tally::default(), traffic, endpoints, height_min })
     }
 
-    async fn finish(
-        mut self,
-        cluster: &ClusterOptions,
-        drills: &[AnyDrill],
-        followers: usize,
-    ) -> Result<WithReadings, Failure> {
+    async fn finish(mut self, cluster: &ClusterOptions) -> Result<Report, Failure> {
         let begin = Instant::now();
         let mut readings: Option<Readings> = None;
-        let gaps = if followers > 0 {
-            let Options { seed, seconds, .. } = self.options;
+        let gaps = if self.options.followers > 0 {
+            let Options { seed, seconds, followers, .. } = self.options;
             let stage = Followers { cluster, peers: self.fleet.addresses(), oracle: &self.traffic.oracle, seed };
             Some(
                 stage
@@ -143,13 +103,14 @@ impl Run {
                     .await?,
             )
         } else {
-            self.faults(begin, cluster, drills).await?;
+            self.faults(begin, cluster).await?;
             None
         };
         let seconds = begin.elapsed().as_secs_f64();
 
+        let readers = self.traffic.readers.take();
         let Outcome { payments, blocks, mut violations } = self.traffic.finish(self.options.settle).await?;
-        if let Some(readers) = self.readers {
+        if let Some(readers) = readers {
             readings.get_or_insert_default().add(readers.finish().await?);
         }
         violations.extend(readings.iter().flat_map(Readings::violations));
@@ -157,8 +118,10 @@ impl Run {
             violations.extend(complaints(node, log)?);
         }
         let clean = self.fleet.stop().await;
-        violations.extend((!clean).then(|| "a node did not stop cleanly".to_owned()));
-        let report = Report {
+        if !clean {
+            violations.push("a node did not stop cleanly".to_owned());
+        }
+        Ok(Report {
             nodes: self.endpoints.nodes.len(),
             seconds,
             rate: self.options.rate,
@@ -168,14 +131,16 @@ impl Run {
             payments,
             blocks,
             violations,
-        };
-        Ok(WithReadings { report, readers: readings, gaps })
+            readers: readings,
+            gaps,
+        })
     }
 
     /// Runs episodes until the duration, the kill count and the height are reached.
-    async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions, drills: &[AnyDrill]) -> Result<(), Failure> {
+    async fn faults(&mut self, begin: Instant, cluster: &ClusterOptions) -> Result<(), Failure> {
         let least = Duration::from_secs(self.options.seconds);
         let mut most = least * SECONDS_FACTOR_MAX;
+        let drills = &self.options.drills;
         let mut next_drills = drills.iter().cycle();
         for (number, episode) in Faults::new(self.options.seed, self.endpoints.nodes.len()).enumerate() {
             let passed = begin.elapsed();
@@ -197,8 +162,8 @@ impl Run {
                 let started = Instant::now();
                 drill.run(&mut self.fleet, cluster, &self.endpoints, number / drills.len()).await?;
                 self.tally.drill(*drill);
-                if let AnyDrill::Accident(accident) = drill {
-                    eprintln!("{accident:?}: blocks went on, after {:.1} s", started.elapsed().as_secs_f64());
+                if drill.is_accident() {
+                    eprintln!("{drill:?}: blocks went on, after {:.1} s", started.elapsed().as_secs_f64());
                 }
                 most += started.elapsed();
             }

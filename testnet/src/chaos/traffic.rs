@@ -30,6 +30,7 @@ pub struct Traffic {
     /// Witness tasks, aborted on drop.
     witnesses: JoinSet<()>,
     first_height: u64,
+    pub(super) readers: Option<Readers>,
 }
 
 /// The result of a [`Traffic`].
@@ -44,22 +45,12 @@ pub struct Outcome {
 }
 
 impl Traffic {
-    /// Makes the coins, signs all payments of `shape`, and begins to send them. All nodes must be
-    /// up.
+    /// Makes the coins, signs all payments of `shape`, and begins to send them, while `readers` clients check the
+    /// answers about money. All nodes must be up.
     ///
     /// # Errors
     /// A node does not answer, or the funded accounts are too poor.
-    pub async fn start(doors: Doors, endpoints: &Endpoints, shape: &Shape) -> Result<Self, Failure> {
-        Ok(Self::start_with_readers(doors, endpoints, shape, 0).await?.0)
-    }
-
-    /// Like [`start`](Self::start), and returns `count` running readers, unless that is 0.
-    pub(super) async fn start_with_readers(
-        doors: Doors,
-        endpoints: &Endpoints,
-        shape: &Shape,
-        count: usize,
-    ) -> Result<(Self, Option<Readers>), Failure> {
+    pub async fn start(doors: Doors, endpoints: &Endpoints, shape: &Shape, readers: usize) -> Result<Self, Failure> {
         let plan = Plan::new(shape);
         let keys = account_keys(shape.seed, shape.accounts);
         let nodes = clients(&doors)?;
@@ -71,15 +62,15 @@ impl Traffic {
         let oracle = Arc::new(Oracle { board: Arc::clone(&board), signed });
         let first_height = greatest_height(&doors).await + 1;
         let witnesses = witness::listen(&doors, &board);
-        let readers = if count > 0 {
+        let readers = if readers > 0 {
             let group = Group::read(&nodes, Arc::clone(&board), &keys, &coins, fee_rate).await?;
-            Some(readers::start(group, &oracle, &doors, count, shape.seed))
+            Some(readers::start(group, &oracle, &doors, readers, shape.seed))
         } else {
             None
         };
         board.begin();
         let sending = tokio::spawn(Arc::clone(&couriers).run());
-        Ok((Self { doors, board, oracle, couriers, sending, witnesses, first_height }, readers))
+        Ok(Self { doors, board, oracle, couriers, sending, witnesses, first_height, readers })
     }
 
     /// Returns the records of the payments.
@@ -113,7 +104,9 @@ impl Traffic {
         drop(witnesses);
         let mut violations: Vec<String> = judge_outcome(&findings.evidence).iter().map(ToString::to_string).collect();
         violations.extend(undelivered(&board));
-        violations.extend((!all_sent).then(|| "some payments were never taken by any node".to_owned()));
+        if !all_sent {
+            violations.push("some payments were never taken by any node".to_owned());
+        }
         let payments = payments(&board, &findings.evidence, couriers.again(), forgotten);
         Ok(Outcome { payments, blocks: findings.blocks.len() as u64, violations })
     }

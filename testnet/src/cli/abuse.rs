@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::fmt;
 use std::path::PathBuf;
 use timecoin_node::exit::Exit;
-use timecoin_node::signals::StopSignals;
+use timecoin_node::platform::StopSignals;
 
 /// Arguments of `abuse`.
 #[derive(Clone, Debug, Args)]

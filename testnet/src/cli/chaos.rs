@@ -2,7 +2,7 @@
 
 use super::up::{ClusterArgs, Home};
 use super::write_report;
-use crate::chaos::{AnyDrill, Options, run_with_readers};
+use crate::chaos::{Drill, Options, run};
 use crate::cluster::ClusterOptions;
 use crate::failure::{Failure, Misuse};
 use crate::load::{PAYMENTS_MAX, RATE_MAX};
@@ -10,7 +10,7 @@ use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_node::exit::Exit;
-use timecoin_node::signals::StopSignals;
+use timecoin_node::platform::StopSignals;
 
 /// Arguments of `chaos`.
 #[derive(Clone, Debug, Args)]
@@ -38,7 +38,7 @@ pub struct ChaosArgs {
     kills: u64,
     /// Further scenarios, separated by commas; one runs after each episode.
     #[arg(long, value_delimiter = ',')]
-    drills: Vec<AnyDrill>,
+    drills: Vec<Drill>,
     /// Transactions per second.
     #[arg(long, default_value_t = 20.0)]
     rate: f64,
@@ -76,17 +76,16 @@ impl ChaosArgs {
         let settings = vec!["rpc.unsafe_methods=true".to_owned()];
         let cluster = ClusterOptions { settings, ..self.cluster.options(home.path())? };
         eprintln!("{} nodes, {} s, seed {}", cluster.nodes, options.seconds, options.seed);
-        let followers = self.followers.map_or(0, usize::from);
         let report = tokio::select! {
-            report = Box::pin(run_with_readers(&cluster, &options, &self.drills, self.readers.into(), followers)) => report,
+            report = Box::pin(run(&cluster, &options)) => report,
             () = stop.requested() => return Err(Failure::Interrupted),
         };
-        if report.as_ref().map_or(true, |checked| !checked.report.violations.is_empty()) {
+        if report.as_ref().map_or(true, |checked| !checked.violations.is_empty()) {
             home.keep();
         }
         let checked = report?;
         write_report(self.json.as_deref(), &checked, &checked)?;
-        Ok(if checked.report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
+        Ok(if checked.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
     }
 
     fn options(&self) -> Result<Options, Misuse> {
@@ -108,6 +107,10 @@ impl ChaosArgs {
             double_spends: self.double_spends,
             seed: self.seed.unwrap_or_else(rand::random),
             settle: Duration::from_secs(self.settle),
+            blocks: 0,
+            drills: self.drills.clone(),
+            readers: self.readers.into(),
+            followers: self.followers.map_or(0, usize::from),
         })
     }
 }

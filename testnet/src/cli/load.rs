@@ -8,14 +8,14 @@ use crate::endpoints::Endpoints;
 use crate::failure::{Failure, Misuse};
 use crate::load::bank::GROUP_ACCOUNTS_MAX;
 use crate::load::{
-    Connections, Extras, Limits, Measured, PAYMENTS_MAX, RATE_MAX, Report, Search, Shape, Step, holds, measure, svg,
+    Connections, Limits, PAYMENTS_MAX, RATE_MAX, Report, RunOptions, Search, Shape, Step, holds, run, svg,
 };
 use clap::Args;
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_node::exit::Exit;
-use timecoin_node::signals::StopSignals;
+use timecoin_node::platform::StopSignals;
 
 /// Maximum number of accounts in a run.
 const ACCOUNTS_MAX: i64 = 100_000;
@@ -132,9 +132,9 @@ impl LoadArgs {
     async fn once(&self, connections: &Connections, endpoints: &Endpoints) -> Result<Exit, Failure> {
         let shape = self.shape(self.rate, endpoints);
         self.note(&format!("{} tx/s for {} s (seed {})", shape.rate, shape.seconds, shape.seed));
-        let measured = self.one(connections, endpoints, &shape).await?;
-        write_report(self.json.as_deref(), &measured, &measured)?;
-        Ok(if measured.report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
+        let report = self.one(connections, endpoints, &shape).await?;
+        write_report(self.json.as_deref(), &report, &report)?;
+        Ok(if report.violations.is_empty() { Exit::Ok } else { Exit::Runtime })
     }
 
     async fn search(&self, connections: &Connections, endpoints: &Endpoints) -> Result<Exit, Failure> {
@@ -146,15 +146,15 @@ impl LoadArgs {
         // Whether the lowest rate that failed says nothing about the nodes.
         let mut is_lower_bound = false;
         while !violated && let Some(rate) = search.next_rate() {
-            let mut measured = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
+            let mut report = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
             // One stall of the generator must not cap the search.
-            if !measured.unreliable.is_empty() && measured.report.broken == 0 {
-                self.note(&format!("{rate:>8.0} tx/s: trying again: {}", measured.unreliable.join("; ")));
-                measured = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
+            if !report.unreliable.is_empty() && report.broken == 0 {
+                self.note(&format!("{rate:>8.0} tx/s: trying again: {}", report.unreliable.join("; ")));
+                report = self.one(connections, endpoints, &self.shape(rate, endpoints)).await?;
             }
-            let failed = holds(&measured.report, limits);
-            written.push(json!({"rate": rate, "failed": failed, "report": measured}));
-            let Measured { report, unreliable, .. } = measured;
+            let failed = holds(&report, limits);
+            written.push(json!({"rate": rate, "failed": failed, "report": report}));
+            let unreliable = &report.unreliable;
             if unreliable.is_empty() {
                 self.note(&describe(rate, &report, &failed));
             } else {
@@ -187,13 +187,14 @@ impl LoadArgs {
         Ok(if violated || held.is_none() { Exit::Runtime } else { Exit::Ok })
     }
 
-    async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Measured, Failure> {
-        let extras = Extras {
+    async fn one(&self, connections: &Connections, endpoints: &Endpoints, shape: &Shape) -> Result<Report, Failure> {
+        let options = RunOptions {
+            settle: Duration::from_secs(self.settle),
             readers: self.readers.into(),
             outputs: self.outputs.map(|outputs| outputs as usize),
             batch: self.batch_ms.map(Duration::from_millis),
         };
-        Box::pin(measure(connections, endpoints, shape, Duration::from_secs(self.settle), extras)).await
+        Box::pin(run(connections, endpoints, shape, options)).await
     }
 
     fn shape(&self, rate: f64, endpoints: &Endpoints) -> Shape {

@@ -28,7 +28,6 @@ use timecoin_node::exit::Exit;
         testnet load --find-max --json max.json      the highest sustainable rate\n  \
         testnet chaos --seconds 60 --kills 10        nodes killed, paused and cut off under load\n  \
         testnet abuse                                attacks on nodes under payment load\n  \
-        testnet faucet --mnemonic-file faucet.txt    test money on a web page\n  \
         testnet sim --seeds 100                      simulated networks in virtual time\n  \
         testnet sim --life 1000                      a testnet in which strangers bond and vanish\n  \
         testnet sim --validators 1000                finality and messages with many validators\n\n\
@@ -49,9 +48,6 @@ enum Command {
     Chaos(Box<chaos::ChaosArgs>),
     /// Attack real nodes, and check that payments, memory use and new peers do not suffer.
     Abuse(abuse::AbuseArgs),
-    /// Like `timed faucet`, with payments of 10 TIME by default.
-    #[command(mut_arg("amount", |amount| amount.default_value("10")))]
-    Faucet(timecoin_node::cli::faucet::FaucetArgs),
     /// Run simulated networks in virtual time, one run per seed.
     Sim(sim::SimArgs),
 }
@@ -69,7 +65,6 @@ pub fn main() -> ExitCode {
         Command::Load(args) => run_to_exit(args.run()),
         Command::Chaos(args) => run_to_exit(args.run()),
         Command::Abuse(args) => run_to_exit(args.run()),
-        Command::Faucet(args) => run_to_exit(async { Ok(args.run(false).await?) }),
         Command::Sim(args) => args.run(),
     }
 }

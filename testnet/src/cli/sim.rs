@@ -4,7 +4,7 @@ use super::scale::ScaleArgs;
 use super::write_report;
 use crate::failure::Failure;
 use crate::sim::seeds::{Outcome, run_each};
-use crate::sim::{Accidents, Print, Report, Scenario, SetFigures, Violation, life, run_with_sets};
+use crate::sim::{Accidents, Print, Report, Scenario, SetFigures, Violation, life, run};
 use clap::Args;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -101,7 +101,7 @@ impl SimArgs {
 
     /// Runs a seed, and adds the figures of its validator sets to `sets`.
     fn run_seed(&self, seed: u64, print: Option<Print>, sets: &Mutex<SetFigures>) -> Result<Report, Violation> {
-        let (report, figures) = run_with_sets(&self.scenario(seed), &Accidents::from_seed(seed), print)?;
+        let (report, figures) = run(&self.scenario(seed), &Accidents::from_seed(seed), print)?;
         sets.lock().unwrap_or_else(PoisonError::into_inner).add(figures);
         Ok(report)
     }

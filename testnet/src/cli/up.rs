@@ -8,7 +8,7 @@ use clap::Args;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use std::path::{Path, PathBuf};
 use timecoin_node::exit::Exit;
-use timecoin_node::signals::StopSignals;
+use timecoin_node::platform::StopSignals;
 
 /// Arguments of `up`.
 #[derive(Clone, Debug, Args)]

@@ -123,7 +123,7 @@ impl Cluster {
     ///
     /// # Errors
     /// A node has exited. The error includes the end of its log.
-    pub fn check_running(&mut self) -> Result<(), Failure> {
+    pub(crate) fn check_running(&mut self) -> Result<(), Failure> {
         self.nodes.iter_mut().try_for_each(NodeProcess::check_running)
     }
 

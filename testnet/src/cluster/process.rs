@@ -115,7 +115,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// It exits or stays silent.
-    pub async fn announced(&mut self) -> Result<Announcement, Failure> {
+    pub(crate) async fn announced(&mut self) -> Result<Announcement, Failure> {
         let Some(stdout) = self.child.stdout.take() else {
             return Err(self.not_ready("has no output", Duration::ZERO));
         };
@@ -141,7 +141,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// It has exited. The error includes the end of its log.
-    pub fn check_running(&mut self) -> Result<(), Failure> {
+    pub(crate) fn check_running(&mut self) -> Result<(), Failure> {
         match self.child.try_wait() {
             Ok(None) => Ok(()),
             Ok(Some(status)) => Err(self.exited(status.to_string())),
@@ -196,7 +196,7 @@ impl NodeProcess {
 
     /// Returns the failure of a node that runs but is not ready.
     #[must_use]
-    pub fn not_ready(&self, what: &'static str, waited: Duration) -> Failure {
+    pub(crate) fn not_ready(&self, what: &'static str, waited: Duration) -> Failure {
         let number = self.number;
         let log = self.log.clone();
         let tail = tail(&self.log);

@@ -38,7 +38,7 @@ const LISTED_MAX: usize = 50;
 const START_PERIOD: Duration = Duration::from_millis(50);
 
 /// The answers that readers have checked.
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Readings {
     pub(crate) answers: u64,
     /// The wrong answers, by the rule that they break.
@@ -46,7 +46,7 @@ pub(crate) struct Readings {
 }
 
 /// The answers that break one rule.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Fault {
     count: u64,
     first: String,

@@ -70,7 +70,7 @@ impl Record {
 
     /// Returns whether the payment was accepted, but is neither in a block nor rejected.
     #[must_use]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.accepted.at_us().is_some() && self.committed.at_us().is_none() && self.refusal.get().is_none()
     }
 }
@@ -129,13 +129,13 @@ impl Board {
 
     /// Returns the time at which a half (0 or 1) of a double spend became final at a node.
     #[must_use]
-    pub fn half_final_us(&self, pair: usize, half: usize, node: usize) -> Option<u64> {
+    pub(crate) fn half_final_us(&self, pair: usize, half: usize, node: usize) -> Option<u64> {
         self.halves.get((pair * 2 + half) * self.nodes + node).and_then(Moment::at_us)
     }
 
     /// Returns the time by which one half of a double spend was final at every node, if it is.
     #[must_use]
-    pub fn settled_us(&self, pair: usize) -> Option<u64> {
+    pub(crate) fn settled_us(&self, pair: usize) -> Option<u64> {
         let final_us = |node| (0..2).filter_map(|half| self.half_final_us(pair, half, node)).min();
         (0..self.nodes).map(final_us).try_fold(0, |latest, at_us| Some(latest.max(at_us?)))
     }
@@ -143,7 +143,7 @@ impl Board {
     /// Returns the txids watched at a node: its own payments, a sample of the previous node's, and
     /// all double spends.
     #[must_use]
-    pub fn watched_at(&self, node: usize) -> Vec<Txid> {
+    pub(crate) fn watched_at(&self, node: usize) -> Vec<Txid> {
         let payments = self.plan.payments.iter().zip(&self.txids).enumerate();
         let watched = payments.filter(|(index, (payment, _))| {
             payment.pair.is_some() || payment.node == node || self.remote_of(*index) == Some(node)
@@ -236,7 +236,7 @@ pub(crate) mod tests {
         Txid([index as u8; 32])
     }
 
-    pub fn says(index: usize, status: Word) -> Standing {
+    pub(crate) fn says(index: usize, status: Word) -> Standing {
         Standing { txid: txid(index), status, reason: None }
     }
 

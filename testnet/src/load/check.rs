@@ -157,7 +157,9 @@ pub(super) fn unexplained(mut evidence: Evidence, evicted: &HashSet<Txid>) -> us
 fn shortened(mut violations: Vec<Violation>) -> Vec<Violation> {
     let more = violations.len().saturating_sub(LISTED_MAX);
     violations.truncate(LISTED_MAX);
-    violations.extend((more > 0).then_some(Violation::More(more)));
+    if more > 0 {
+        violations.push(Violation::More(more));
+    }
     violations
 }
 

@@ -113,7 +113,7 @@ pub struct Step {
 /// Returns the plot of a search: finality against rate, without unreliable steps.
 #[must_use]
 pub fn svg(steps: &[Step]) -> String {
-    let mut steps: Vec<&Step> = steps.iter().filter(|step| step.report.unreliable().is_empty()).collect();
+    let mut steps: Vec<&Step> = steps.iter().filter(|step| step.report.unreliable.is_empty()).collect();
     steps.sort_by(|one, other| one.rate.total_cmp(&other.rate));
     let line = |name, color, value: fn(&Latency) -> f64| Line {
         name,

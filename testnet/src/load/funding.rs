@@ -224,7 +224,8 @@ async fn finish(
     let end = Instant::now() + BUSY_TIMEOUT;
     loop {
         match purse.chain.send(&transaction, max_fee, FINAL_TIMEOUT).await {
-            Err(Error::NotFinal { reason, .. }) if reason.contains("busy") && Instant::now() < end => {}
+            // A busy node has not decided it. Offering the same transaction again cannot pay twice.
+            Err(Error::NotFinal { .. }) if Instant::now() < end => {}
             sent => return Ok(sent.map_err(NodeFailure::from)?.txid),
         }
     }

@@ -8,7 +8,7 @@ pub const PAYMENTS_MAX: usize = 500_000;
 /// Highest rate that may be asked for, in transactions per second.
 pub const RATE_MAX: u32 = 100_000;
 /// Maximum length of a chain of unconfirmed payments, below the pool's ancestor limit.
-pub const CHAIN_LENGTH_MAX: usize = 16;
+pub(crate) const CHAIN_LENGTH_MAX: usize = 16;
 /// Maximum delay between a chained payment and its parent, in microseconds. Short enough that the
 /// parent is not committed, and often not final.
 const CHAIN_WINDOW_US: u64 = 500_000;

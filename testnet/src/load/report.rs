@@ -101,27 +101,12 @@ pub struct Report {
     pub violations: Vec<String>,
     /// Number of violations that overload does not explain.
     pub broken: usize,
-}
-
-/// A report with the fields that [`Report`] cannot gain.
-#[derive(Debug, Serialize)]
-pub(crate) struct Measured {
-    #[serde(flatten)]
-    pub(crate) report: Report,
-    pub(crate) work: Work,
+    /// The work of the nodes, if it was counted.
+    pub(crate) work: Option<Work>,
     /// Reasons for which the times and the rate do not describe the nodes.
     pub(crate) unreliable: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) readers: Option<Readings>,
-}
-
-impl fmt::Display for Measured {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(readings) = &self.readers {
-            writeln!(f, "{readings}")?;
-        }
-        write!(f, "{}\n{}", self.work, self.report)
-    }
 }
 
 /// The parts of a report that are not on the board.
@@ -135,42 +120,51 @@ pub struct Surroundings {
     pub violations: Vec<Violation>,
 }
 
-impl Report {
-    /// Returns the reasons for which the times and the rate do not describe the nodes.
-    pub(super) fn unreliable(&self) -> Vec<String> {
-        let gaps = self.subscription_gaps;
-        let late_ms = self.latencies.lateness.p99_ms;
-        let missed = (gaps > 0).then(|| format!("{gaps} subscriptions were interrupted: some times are overstated"));
-        let late = (late_ms > LATENESS_P99_MS_MAX)
-            .then(|| format!("the generator sent up to {late_ms:.0} ms late (p99): the times include its own backlog"));
-        missed.into_iter().chain(late).collect()
-    }
+/// Returns the reasons for which the times and the rate do not describe the nodes.
+fn unreliable(gaps: u64, late_ms: f64) -> Vec<String> {
+    let missed = (gaps > 0).then(|| format!("{gaps} subscriptions were interrupted: some times are overstated"));
+    let late = (late_ms > LATENESS_P99_MS_MAX)
+        .then(|| format!("the generator sent up to {late_ms:.0} ms late (p99): the times include its own backlog"));
+    missed.into_iter().chain(late).collect()
+}
 
+impl Report {
     /// Assembles a report.
     #[must_use]
     pub fn new(shape: &Shape, board: &super::board::Board, around: Surroundings) -> Self {
+        let latencies = super::stats::latencies(board);
+        let subscription_gaps = board.gaps.load(std::sync::atomic::Ordering::Relaxed);
         Self {
+            unreliable: unreliable(subscription_gaps, latencies.lateness.p99_ms),
             rate: shape.rate,
             seconds: shape.seconds,
             nodes: shape.nodes,
             seed: shape.seed,
             counts: super::stats::counts(board),
             final_per_second: super::stats::final_per_second(board, shape.seconds),
-            latencies: super::stats::latencies(board),
+            latencies,
             double_spends: super::stats::double_spends(board),
             pool: Pool::of(&around.samples.pools),
             pool_samples: around.samples.pools,
             blocks: Blocks::of(&around.blocks),
             processes: around.samples.usages,
-            subscription_gaps: board.gaps.load(std::sync::atomic::Ordering::Relaxed),
+            subscription_gaps,
             violations: around.violations.iter().map(ToString::to_string).collect(),
             broken: around.violations.iter().filter(|violation| !violation.is_slowness()).count(),
+            work: None,
+            readers: None,
         }
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(readings) = &self.readers {
+            writeln!(f, "{readings}")?;
+        }
+        if let Some(work) = &self.work {
+            writeln!(f, "{work}")?;
+        }
         writeln!(f, "{}\n{}", counts_table(self), latency_table(self))?;
         if !self.processes.is_empty() {
             writeln!(f, "{}", process_table(&self.processes))?;
@@ -179,7 +173,7 @@ impl fmt::Display for Report {
             reasons.iter().map(|(reason, count)| format!("{title}: {count} × {reason}\n")).collect()
         };
         write!(f, "{}{}", reasons("rejected", &self.counts.rejected), reasons("failed", &self.counts.failed))?;
-        for reason in self.unreliable() {
+        for reason in &self.unreliable {
             writeln!(f, "UNRELIABLE: {reason}")?;
         }
         for violation in &self.violations {
@@ -300,13 +294,11 @@ mod tests {
     fn a_run_with_a_gap_or_a_late_generator_says_so_and_does_not_hold() {
         let board = board(1, &[0], &[]);
         board.note(0, &says(0, Word::Final), 9_000);
-        let around = Surroundings { samples: Samples::default(), blocks: Vec::new(), violations: Vec::new() };
-        let good = Report::new(&shape(), &board, around);
-        let mut late = good.clone();
-        late.latencies.lateness.p99_ms = 300.0;
-        for (report, is_reliable) in
-            [(Report { subscription_gaps: 1, ..good.clone() }, false), (late, false), (good, true)]
-        {
+        let around = || Surroundings { samples: Samples::default(), blocks: Vec::new(), violations: Vec::new() };
+        let good = Report::new(&shape(), &board, around());
+        let late = Report { unreliable: unreliable(0, 300.0), ..good.clone() };
+        board.gaps.store(1, std::sync::atomic::Ordering::Relaxed);
+        for (report, is_reliable) in [(Report::new(&shape(), &board, around()), false), (late, false), (good, true)] {
             assert_eq!(report.to_string().contains("UNRELIABLE"), !is_reliable);
             assert_eq!(crate::load::holds(&report, crate::load::Limits { p99_ms_max: 1e3 }).is_empty(), is_reliable);
         }

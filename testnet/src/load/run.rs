@@ -7,7 +7,7 @@ use super::funding;
 use super::gather::gather;
 use super::ledger::{self, OldCoins};
 use super::plan::{PAYMENTS_MAX, Plan, Shape};
-use super::report::{Measured, Report, Surroundings};
+use super::report::{Report, Surroundings};
 use super::sample::{Sampler, Samples};
 use super::send::Sender;
 use super::sign::{Signed, account_keys, sign};
@@ -57,25 +57,11 @@ impl Connections {
     }
 }
 
-/// Runs `shape` against a network: funds, signs and sends the payments, waits up to `settle`, and
-/// checks the result.
-///
-/// # Errors
-/// The run could not be completed. Violations are in the report instead.
-pub async fn run(
-    connections: &Connections,
-    endpoints: &Endpoints,
-    shape: &Shape,
-    settle: Duration,
-) -> Result<Report, Failure> {
-    let mut run = Run::prepare(connections, endpoints, shape, 1).await?;
-    run.send().await;
-    run.finish(settle).await
-}
-
-/// The options of a run that [`Shape`] cannot gain.
+/// The options of a run, besides its payments.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Extras {
+pub struct RunOptions {
+    /// Time allowed for the payments to settle after the last one is sent.
+    pub(crate) settle: Duration,
     /// Number of clients that check the answers about money during the run.
     pub(crate) readers: usize,
     /// The size of a ledger whose old coins the payments spend.
@@ -84,26 +70,37 @@ pub(crate) struct Extras {
     pub(crate) batch: Option<Duration>,
 }
 
-/// Like [`run`], and counts the work of the nodes from the first payment until all are settled.
-pub(crate) async fn measure(
+impl RunOptions {
+    /// Returns the options of a run with single requests, on a small ledger and without readers.
+    #[must_use]
+    pub const fn new(settle: Duration) -> Self {
+        Self { settle, readers: 0, outputs: None, batch: None }
+    }
+}
+
+/// Runs `shape` against a network: funds, signs and sends the payments, counts the work of the nodes until all are
+/// settled, and checks the result.
+///
+/// # Errors
+/// The run could not be completed. Violations are in the report instead.
+pub async fn run(
     connections: &Connections,
     endpoints: &Endpoints,
     shape: &Shape,
-    settle: Duration,
-    Extras { readers, outputs, batch }: Extras,
-) -> Result<Measured, Failure> {
+    RunOptions { settle, readers, outputs, batch }: RunOptions,
+) -> Result<Report, Failure> {
     let mut run = match outputs {
         Some(outputs) => Run::on_large_ledger(connections, endpoints, shape, outputs).await?,
         None => Run::prepare(connections, endpoints, shape, 1).await?,
     };
     let readers = if readers > 0 { Some(run.start_readers(readers).await?) } else { None };
     let before = Scrape::of(endpoints).await;
-    run.send_in(batch).await;
+    run.send(batch).await;
     let mut report = run.finish(settle).await?;
     let work = Work::between(&before, &Scrape::of(endpoints).await, report.counts.accepted);
     let readers = OptionFuture::from(readers.map(Readers::finish)).await.transpose()?;
     report.violations.extend(readers.iter().flat_map(Readings::violations));
-    Ok(Measured { unreliable: report.unreliable(), report, work, readers })
+    Ok(Report { work: Some(work), readers, ..report })
 }
 
 /// A run split into stages, so that the caller can act between them.
@@ -182,12 +179,8 @@ impl<'a> Run<'a> {
     }
 
     /// Sends all payments on schedule, and returns when every call is answered.
-    pub async fn send(&mut self) {
-        self.send_in(None).await;
-    }
-
-    /// Like [`send`](Self::send), but with one request per node and `batch` interval, if there is one.
-    async fn send_in(&mut self, batch: Option<Duration>) {
+    /// With a `batch` interval, each node gets one request per interval.
+    pub async fn send(&mut self, batch: Option<Duration>) {
         let sampler = Sampler::start(self.connections.calls.clone(), self.endpoints);
         let mut senders = JoinSet::new();
         self.board.begin();

@@ -58,7 +58,7 @@ pub fn run(seed: u64, epochs: u64, epoch_blocks: u64) -> Result<Life, Violation>
 impl Life {
     /// Returns the encoded size of the newest receipt, which T-7 limits.
     #[must_use]
-    pub fn receipt_bytes(&self) -> usize {
+    pub(crate) fn receipt_bytes(&self) -> usize {
         self.receipts.last().map_or(0, encoded_len)
     }
 

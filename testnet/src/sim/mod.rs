@@ -13,7 +13,7 @@
 //! newcomer behind a long line.
 //!
 //! Under rule set 3 a run can leave the protocol's assumption, that less than a third of each set
-//! is faulty. That is no [`Violation`]; [`run_with_sets`] reports it.
+//! is faulty. That is no [`Violation`]; [`run`] reports it.
 
 mod accidents;
 mod byzantine;
@@ -45,35 +45,12 @@ pub use report::{Fault, Invariant, Report, Violation};
 pub use scenario::{DiskFaults, NetworkFaults, Scenario};
 pub use trace::Print;
 
-/// Runs a scenario to completion.
+/// Runs a scenario with accidents to completion, and also returns the course of the validator sets. `print` gets a
+/// trace of its events.
 ///
 /// # Errors
 /// The first [`Violation`] of an invariant.
-pub fn run(scenario: &Scenario) -> Result<Report, Violation> {
-    run_with(scenario, &Accidents::default(), None)
-}
-
-/// Runs a scenario and prints a trace of its events.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_traced(scenario: &Scenario, print: Print) -> Result<Report, Violation> {
-    run_with(scenario, &Accidents::default(), Some(print))
-}
-
-/// Runs a scenario with accidents. `print` gets a trace of its events.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_with(scenario: &Scenario, accidents: &Accidents, print: Option<Print>) -> Result<Report, Violation> {
-    run_with_sets(scenario, accidents, print).map(|(report, _)| report)
-}
-
-/// Like [`run_with`], and also returns the course of the validator sets.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_with_sets(
+pub fn run(
     scenario: &Scenario,
     accidents: &Accidents,
     print: Option<Print>,

@@ -112,14 +112,14 @@ impl Regions {
     /// Returns the round trip that `from` measured to `to`, in microseconds; zero for a region that
     /// is not in the matrix.
     #[must_use]
-    pub fn rtt_us(&self, from: Region, to: Region) -> u64 {
+    pub(crate) fn rtt_us(&self, from: Region, to: Region) -> u64 {
         self.rtt_us.get(from.0).and_then(|row| row.get(to.0)).copied().unwrap_or_default()
     }
 
     /// Returns how long a message takes from `from` to `to`, in microseconds: half the round trip
     /// and jitter of up to a tenth of that. `chance` is any 64 random bits.
     #[must_use]
-    pub fn one_way_us(&self, from: Region, to: Region, chance: u64) -> u64 {
+    pub(crate) fn one_way_us(&self, from: Region, to: Region, chance: u64) -> u64 {
         let base = (self.rtt_us(from, to) / 2).max(WITHIN_REGION_US);
         base + base * (chance % (JITTER_PERMILLE_MAX + 1)) / 1_000
     }

@@ -1,6 +1,6 @@
 //! Runs many seeds in parallel, and reports the results in seed order.
 
-use super::{Report, Scenario, Violation, run};
+use super::{Report, Violation};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,18 +16,8 @@ pub struct Outcome {
     pub violations: Vec<Violation>,
 }
 
-/// Runs the scenarios of `seeds` in parallel, calling `done` for each in seed order. The outcome
+/// Runs `seeds` in parallel, calling `done` for each in seed order. The outcome
 /// does not depend on the number of threads.
-pub fn run_all(
-    seeds: Range<u64>,
-    threads: usize,
-    scenario: impl Fn(u64) -> Scenario + Sync,
-    done: impl FnMut(&Result<Report, Violation>),
-) -> Outcome {
-    run_each(seeds, threads, |seed| run(&scenario(seed)), done)
-}
-
-/// Like [`run_all`], with a function that runs one seed.
 pub fn run_each(
     seeds: Range<u64>,
     threads: usize,

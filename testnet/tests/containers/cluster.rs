@@ -66,21 +66,9 @@ impl Cluster {
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
         command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
-        command.env("COMPOSE_PROJECT_NAME", &self.project).env("TIMECOIN_OLD_PROJECT", self.old_project());
+        command.env("COMPOSE_PROJECT_NAME", &self.project);
         command.current_dir(&self.directory);
         command
-    }
-
-    /// Runs Compose without the script, under another project name.
-    pub fn plain_compose(&self, arguments: &[&str]) -> String {
-        let file = self.path("docker/cluster.yaml");
-        let mut command = Command::new("docker");
-        command.env("TIMECOIN_IMAGE", &self.project).env("TIMECOIN_ADDRESS", &self.address);
-        run(command.args(["compose", "--file"]).arg(file).args(["--project-name", &self.old_project()]).args(arguments))
-    }
-
-    fn old_project(&self) -> String {
-        format!("{}-old", self.project)
     }
 
     /// Returns the ids of the validators' containers that are running.
@@ -217,7 +205,6 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.plain_compose(&["down", "--timeout", "5"]);
         if std::thread::panicking() {
             eprintln!("{}", self.compose(&["logs", "--no-color", "--tail", "40"]));
         }

@@ -75,18 +75,31 @@ fn plain_compose_continues_a_cluster_of_the_script_with_its_settings() {
 
 #[test]
 #[ignore = "needs a container engine; .ci/run runs it"]
-fn plain_compose_spares_the_volumes_of_the_first_version_and_the_script_names_them() {
+fn the_keys_of_the_first_version_are_kept_by_naming_their_project() {
     let reader = Reader::new();
     reader.run("docker compose -p timecoin-old up -d node-1");
     let keys = reader.run(&format!("docker compose -p timecoin-old {KEYS}"));
     reader.run("docker compose -p timecoin-old down");
-    assert!(reader.run("docker/compose cluster ps").contains("which plain Compose does not find"));
+    assert!(reader.run("! docker/compose cluster up -d").contains("set COMPOSE_PROJECT_NAME="));
+    reader.run("! docker volume inspect timecoin-cluster_cluster-keys");
 
-    reader.run("docker compose up -d node-1");
-    assert!(reader.run("docker/compose cluster ps").contains("-old_cluster-keys are not used"));
-    assert!(!reader.run("TIMECOIN_OLD_PROJECT= docker/compose cluster ps").contains("are not used"));
+    // The script of 0.7.0 ran the old volumes under the usual project.
+    let mapped = "{volumes: {cluster-keys: {name: timecoin-old_cluster-keys}}}";
+    let as_released = "docker compose -f docker/cluster.yaml -f mapped.yaml create node-1";
+    reader.run(&format!("echo '{mapped}' > mapped.yaml; {as_released}"));
+    let named = "COMPOSE_PROJECT_NAME=timecoin-old docker/compose cluster";
+    assert!(reader.run(&format!("! {named} up -d")).contains("Remove them first"));
+
     let (_, section) = DOCKER_PAGE.split_once("## Volumes of version 0.1").unwrap();
-    reader.run(section.split('`').find(|code| code.ends_with("down --volumes")).unwrap());
-    reader.run("docker/compose cluster up -d node-1");
-    assert_eq!(reader.run(&format!("docker/compose cluster {KEYS}")), keys);
+    let step = blocks(section).next().unwrap().replace("NAME=docker", "NAME=timecoin-old");
+    let upgrade = || {
+        reader.run(&step);
+        assert_eq!(reader.run(&format!("{named} {KEYS}")), keys);
+        reader.run(&format!("{named} down"));
+    };
+    upgrade();
+    // Plain Compose makes new keys, and spares the old ones.
+    reader.run("docker compose up -d node-1");
+    assert_ne!(reader.run(&format!("docker compose {KEYS}")), keys);
+    upgrade();
 }

@@ -40,16 +40,9 @@ async fn a_cluster_in_containers_loses_no_payment_while_nodes_are_killed_cut_off
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes, and needs a container engine and root; .ci/run runs it"]
-async fn a_cluster_keeps_its_volumes_under_a_new_name_and_is_renewed_without_a_gap() {
+async fn a_cluster_is_renewed_without_a_gap() {
     let cluster = Cluster::new(support::timed().parent().unwrap());
-    cluster.plain_compose(&["up", "--detach", "node-1"]);
-    let keys = ["exec", "-T", "node-1", "timed", "keys", "--config", "/keys/cluster/node-1/config.toml"];
-    let old_keys = cluster.plain_compose(&keys);
-    let refused = output(cluster.script("cluster").args(["up", "--detach"]));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("Remove them first"), "{refused:?}");
-    cluster.plain_compose(&["down"]);
     run(cluster.script("cluster").args(["up", "--detach"]).env("TIMECOIN_FOLLOWERS", "1"));
-    assert_eq!(cluster.compose(&keys), old_keys);
     for service in SERVICES {
         cluster.open(service).await;
     }
@@ -151,7 +144,7 @@ async fn scenario(cluster: &Cluster) {
         chains: 0.1,
         seed: 3,
     };
-    let traffic = Traffic::start(Arc::clone(&cluster.doors), &cluster.endpoints().await, &shape).await.unwrap();
+    let traffic = Traffic::start(Arc::clone(&cluster.doors), &cluster.endpoints().await, &shape, 0).await.unwrap();
     a_killed_node_comes_back_by_itself(cluster, "node-2").await;
     a_node_without_packets_falls_behind_and_catches_up(cluster, "node-4").await;
     for service in SERVICES {

@@ -61,6 +61,7 @@ impl Drop for Reader {
         output(&mut self.command(REMOVE_SINGLE));
         output(&mut self.command(REMOVE_DEV));
         let remove = "for file in node seven cluster; do TIMED_NETWORK__BOOTSTRAP=none docker/compose $file down --volumes --timeout 1 || true; done
+                      COMPOSE_PROJECT_NAME=timecoin-old docker/compose cluster down --volumes --timeout 1 || true
                       docker image rm timecoin timecoin:packed";
         output(&mut self.command(remove));
     }

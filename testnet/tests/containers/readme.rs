@@ -105,7 +105,7 @@ fn with_checks_of_the_key(block: &str) -> String {
 /// Returns a script that recreates the container of `run_line` twice, and compares its wallet and validator key. The
 /// first container has no volume for them, so the manual's commands have to carry them over.
 fn upgrades_of_single(run_line: &str) -> String {
-    let page = include_str!("../../../node/docs/OLDER-VERSIONS.md");
+    let page = include_str!("../../../node/docs/UPGRADES.md");
     let in_page = |start: &str| page.split('`').find(|command| command.starts_with(start)).unwrap();
     let (save, restore) = (in_page("(umask 077; docker cp"), in_page("docker cp - "));
     let restart = in_page("docker restart");

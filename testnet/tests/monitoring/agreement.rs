@@ -14,7 +14,7 @@ use timecoin_harness::{command, output};
 use timecoin_node::config::GenesisFile;
 use timecoin_testnet::cluster::{Cluster, ClusterOptions, NodeProcess, node_arguments};
 use timecoin_testnet::endpoints::Endpoints;
-use timecoin_testnet::load::{Connections, Report, Run, Shape, run};
+use timecoin_testnet::load::{Connections, Report, Run, RunOptions, Shape, run};
 use tokio::net::TcpSocket;
 
 /// Time allowed for the last payments to reach a block.
@@ -70,7 +70,8 @@ async fn compare(plan: &Plan) {
             servers.push(Server { prometheus, scrape_s: *scrape_s, rate_intervals, networks, targets: targets.len() });
         }
     }
-    let history = run(&a.connections, &a.endpoints, &a.shape(50.0, plan.history / 50, 1), SETTLE).await.unwrap();
+    let history =
+        run(&a.connections, &a.endpoints, &a.shape(50.0, plan.history / 50, 1), RunOptions::new(SETTLE)).await.unwrap();
     assert_eq!(history.counts.committed, history.counts.sent);
     for server in &servers {
         server.prometheus.await_value("sum(up)", server.targets as f64);
@@ -159,7 +160,7 @@ impl Network {
         let shape = self.shape(rate, plan.load_s, 2);
         let mut run = Run::prepare(&self.connections, &self.endpoints, &shape, 1).await.unwrap();
         let start = now();
-        run.send().await;
+        run.send(None).await;
         let report = run.finish(SETTLE).await.unwrap();
         assert_eq!(report.violations, [] as [String; 0], "{report}");
         Load { report, start, end: start + plan.load_s as f64, blocks: self.blocks().await }

@@ -12,7 +12,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use timecoin_harness::{command, output};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
-use timecoin_testnet::load::{Connections, Shape, run};
+use timecoin_testnet::load::{Connections, RunOptions, Shape, run};
 
 /// Duration of the load in seconds, long enough for all rates and a few epochs.
 const LOAD_SECONDS: u64 = 20;
@@ -30,7 +30,7 @@ async fn no_panel_is_empty_and_no_alert_is_about_a_metric_that_does_not_exist() 
     let connections = Connections::open(&endpoints).await.unwrap();
     let shape =
         Shape { rate: 40.0, seconds: LOAD_SECONDS, nodes: 4, accounts: 20, double_spends: 0.05, chains: 0.2, seed: 3 };
-    let report = run(&connections, &endpoints, &shape, Duration::from_secs(60)).await.unwrap();
+    let report = run(&connections, &endpoints, &shape, RunOptions::new(Duration::from_secs(60))).await.unwrap();
     assert_eq!(report.violations, [] as [String; 0], "{report}");
 
     let shown = metrics(endpoints.nodes[0].metrics.as_ref().unwrap());

@@ -1,4 +1,4 @@
-//! Panels in situations that take hours or older releases, from made-up series.
+//! Panels in situations that take hours, from made-up series.
 
 use crate::dashboards::{as_sent, queries_of};
 use crate::prometheus::has_prometheus;
@@ -58,7 +58,7 @@ fn a_node_that_is_down_for_hours_is_in_trouble_unless_it_is_of_another_network()
 
 /// Regression test: a warning about coming rules showed as "not ready", while `/readyz` said ok.
 #[test]
-fn readiness_is_that_of_readyz_also_for_older_releases() {
+fn readiness_is_that_of_readyz() {
     if !has_prometheus() {
         return;
     }
@@ -67,8 +67,6 @@ fn readiness_is_that_of_readyz_also_for_older_releases() {
     for (health, is_ready) in [
         (vec![check("rules", ALWAYS_0), check("tip", ALWAYS_1), ready(ALWAYS_1)], 1),
         (vec![check("tip", ALWAYS_1), ready(ALWAYS_0)], 0),
-        (vec![check("rules", ALWAYS_0), check("tip", ALWAYS_1)], 1),
-        (vec![check("sync", ALWAYS_1), check("tip", ALWAYS_0)], 0),
     ] {
         let input = [node("node-1", "a", true), health].concat();
         assert_shows("my-node", "Ready", &input, &[("{}", is_ready)]);
@@ -145,9 +143,6 @@ fn a_node_that_lags_does_not_hide_the_age_of_the_last_block() {
     for (instance, height) in [("level", "90x600"), ("joining", ALWAYS_1)] {
         input.push(series("timecoin_block_height", instance, "", height));
     }
-    // Older releases have only the date of the block.
-    input.push(series("timecoin_block_timestamp_seconds", "level", "", "35000x600"));
-    assert_shows("network", "Last block", &input, &[("{}", 1_000)]);
     for (instance, age) in [("level", "900x600"), ("joining", ALWAYS_1)] {
         input.push(series("timecoin_block_age_seconds", instance, "", age));
     }

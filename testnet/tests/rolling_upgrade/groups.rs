@@ -77,13 +77,8 @@ async fn deal_with_group(wallet: &Path, package: Option<PathBuf>, timed: &Path) 
     old(&format!("receipt {txid} --output receipt.txt")).ok();
     let verified = old(&format!("verify receipt.txt --genesis {}", endpoints.genesis_hash)).ok().out;
     assert!(verified.contains(&endpoints.accounts[0].address), "{verified}");
-    let mut expected = 8;
-    if old("--help").ok().out.contains("\n  refund") {
-        old(&format!("refund {txid}")).ok();
-        expected += 2;
-        await_whole_time(expected).await;
-        println!("time-cli has refunded to the group");
-    }
+    old(&format!("refund {txid}")).ok();
+    await_whole_time(10).await;
     if let Some(package) = package
         && has_programs(&["node"])
     {
@@ -91,7 +86,7 @@ async fn deal_with_group(wallet: &Path, package: Option<PathBuf>, timed: &Path) 
         let mut node = isolated("node".as_ref());
         node.args(["--input-type=module", "--eval", JAVASCRIPT]).arg(package);
         assert_eq!(run(node.args([&url, &endpoints.mnemonic, &group, &txid])).first_line(), txid);
-        await_whole_time(expected + 7).await;
+        await_whole_time(17).await;
         println!("JavaScript has paid and refunded to the group");
     }
     assert!(cluster.stop().await);
@@ -154,8 +149,7 @@ async fn flood(old: &Path, new: &Path) {
     // The others still listen to the new node.
     let sent: Value = client.call("sendandwait", json!([hex::encode(encode(&first.unwrap()))])).await.unwrap();
     assert_eq!(sent["final"], true);
-    // The first releases lack the metric.
-    assert!(old != new || (0..4).any(|node| received(node) > 0));
+    assert!((0..4).any(|node| received(node) > 0));
     println!("bytes of gossip at the validators after one payment: {:?}", [0, 1, 2, 3].map(received));
     assert!(cluster.stop().await);
 }

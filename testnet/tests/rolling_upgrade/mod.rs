@@ -1,11 +1,12 @@
 //! A cluster under load is upgraded node by node, and then changes its rules by itself (U-3
 //! to U-7).
 //!
-//! By default the "old" program is this one with `consensus.rules_max = 2`. `testnet/upgrade-test`
-//! runs the long test with the programs of a release.
+//! The "old" program has `consensus.rules_max = 2`. By default it is this one; `testnet/upgrade-test`
+//! runs the long test with the programs of the last release.
 #![cfg(unix)]
 
 mod groups;
+mod stopped;
 mod wallets;
 
 use crate::support::{self, options};
@@ -52,33 +53,21 @@ fn run(program: &Path, arguments: &[&str]) -> Output {
     command(program).args(arguments).output().unwrap()
 }
 
-/// Returns whether a release's `timed` is from before rule set 3. Two releases call themselves 0.2.0,
-/// and the later one brought both that set and relaunches.
-fn lacks_rule_set_3(timed: &Path) -> bool {
-    !run(timed, &["relaunch", "--help"]).status.success()
-}
-
 /// Upgrades `nodes` validators, of which the last sixth is late.
 async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate: f64) {
     let directory = tempfile::tempdir().unwrap();
     let new = ClusterOptions { program, ..options(nodes, directory.path(), 12, Some("node.archive=true")) };
-    let is_0_1_0 = released.as_ref().is_some_and(|program| run(program, &["-V"]).stdout.starts_with(b"timed 0.1."));
-    let rules_before: u64 = match &released {
-        Some(_) if is_0_1_0 => 1,
-        Some(program) if !lacks_rule_set_3(program) => 3,
-        _ => 2,
-    };
-    let mut pinned = new.clone();
-    pinned.settings.push(format!("consensus.rules_max={rules_before}"));
-    let old_settings = if released.is_some() { &new } else { &pinned };
-    let old = ClusterOptions { program: released.clone().unwrap_or(new.program.clone()), ..old_settings.clone() };
+    let rules_before: u64 = 2;
+    let unpinned = ClusterOptions { program: released.clone().unwrap_or(new.program.clone()), ..new.clone() };
+    let mut old = unpinned.clone();
+    old.settings.push(format!("consensus.rules_max={rules_before}"));
     let cluster = Cluster::start(&old).await.unwrap();
     let endpoints = cluster.endpoints().clone();
     let mut fleet = Fleet::new(cluster, &old).await.unwrap();
     let shape = Shape { rate, seconds: 300, nodes, accounts: 20, double_spends: 0.05, chains: 0.1, seed: 1 };
-    let traffic = Traffic::start(fleet.doors(), &endpoints, &shape).await.unwrap();
+    let traffic = Traffic::start(fleet.doors(), &endpoints, &shape, 0).await.unwrap();
     let board = traffic.board();
-    await_info(&fleet, 0, "the old program's rules", |info| is_0_1_0 || info["rules"]["set"] == rules_before).await;
+    await_info(&fleet, 0, "the old program's rules", |info| info["rules"]["set"] == rules_before).await;
     let receipt_before = receipt(&fleet).await;
 
     // One node goes back after it has written files with the new program.
@@ -87,10 +76,6 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     fleet.install(0, &old).await.unwrap();
 
     let (first_late, last) = (nodes - nodes / 6, nodes - 1);
-    if is_0_1_0 {
-        // That version neither warns nor holds.
-        fleet.install(last, &pinned).await.unwrap();
-    }
     for node in 0..first_late - 1 {
         fleet.install(node, &new).await.unwrap();
     }
@@ -124,6 +109,12 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         fleet.install(node, &new).await.unwrap();
     }
     await_info(&fleet, 1, "the newest rule set", |info| info["rules"]["set"] == RuleSet::NEWEST.number()).await;
+    if released.is_some() {
+        // The last release knows the newest rules, so the way back is still open.
+        next_epoch(&fleet).await;
+        fleet.install(0, &unpinned).await.unwrap();
+        assert_eq!(next_epoch(&fleet).await["rules"]["set"], RuleSet::NEWEST.number());
+    }
     let receipt_after = receipt(&fleet).await;
 
     traffic.stop();
@@ -131,12 +122,11 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     assert_eq!(outcome.violations, [] as [&str; 0]);
     for (node, log) in fleet.logs().iter().enumerate() {
         let lines = complaints(node, log).unwrap();
-        let may_hold = if is_0_1_0 { node == last } else { node >= first_late };
+        let may_hold = node >= first_late;
         assert!(lines.iter().all(|line| may_hold && line.contains("holding")), "{lines:?}");
     }
-    // Log filters name this target.
     let log = String::from_utf8_lossy(&std::fs::read(&fleet.logs()[last]).unwrap()).into_owned();
-    assert!(log.lines().any(|line| line.contains("timecoin_node::upgrade") && line.contains(&warning)), "{log}");
+    assert!(log.lines().any(|line| line.contains("::upgrade") && line.contains(&warning)), "{log}");
     assert!(fleet.stop().await);
 
     for (receipt, checker) in [(receipt_before, &new), (receipt_after, &old)] {
@@ -145,14 +135,9 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         assert!(checked.status.success(), "{checked:?}");
     }
     let config = directory.path().join("node-1/config.toml");
-    let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
-    assert!(verify(&new.program).status.success(), "{:?}", verify(&new.program));
-    let by_old = verify(&old.program);
-    if released.is_some() {
-        let refused = format!("{by_old:?}");
-        assert!(refused.contains("layout version 13"), "there is no way back after the change: {refused}");
-    } else {
-        assert!(by_old.status.success(), "{by_old:?}");
+    for program in [&new.program, &old.program] {
+        let verified = run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
+        assert!(verified.status.success(), "{verified:?}");
     }
 
     // Times are printed and not asserted: they depend on the machine.
@@ -181,7 +166,7 @@ async fn a_late_node_is_warned_holds_and_goes_on_after_its_upgrade_u_4() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release: testnet/upgrade-test"]
-async fn a_cluster_of_a_release_is_upgraded_without_losing_a_payment_u_7() {
+async fn a_cluster_of_the_last_release_is_upgraded_without_losing_a_payment_u_7() {
     let timed = |variable| PathBuf::from(std::env::var_os(variable).expect(variable)).join("timed");
     Box::pin(upgrade(Some(timed("TIMECOIN_OLD_PROGRAMS")), timed("TIMECOIN_NEW_PROGRAMS"), 12, 25.0)).await;
 }

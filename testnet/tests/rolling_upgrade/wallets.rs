@@ -1,5 +1,5 @@
-//! The `time-cli` of a release works against the public endpoint of the new node, and the new
-//! `time-cli` against the nodes of a release.
+//! The `time-cli` of the last release works against the public endpoint of the new node, and the new
+//! `time-cli` against the nodes of that release.
 
 use crate::support::{self, options};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use timecoin_testnet::cluster::{Cluster, ClusterOptions};
 use timecoin_testnet::rpc::NodeClient;
 
 /// An address that only receives.
-const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
+pub(super) const PAYEE: &str = "dtime1qz9gjetmex6qv8ef508wwdm9c5etydggsuy9zpx3";
 const EPOCH_BLOCKS: u64 = 5;
 
 pub(super) fn program(variable: &str, name: &str) -> PathBuf {
@@ -50,7 +50,6 @@ async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     run(&["balance"]);
     let first = pay();
     assert!(run(&["balance", PAYEE]).contains("1.25"));
-    // The payer has enough to hold stake, whose slashings nodes up to 0.5.0 do not list.
     assert!(run(&["--json", "history", PAYEE]).contains(&first));
     run(&["receipt", &first, "--output", "receipt.txt"]);
     let genesis = cluster.endpoints().genesis_hash.to_string();
@@ -64,21 +63,18 @@ async fn use_wallet(wallet: &Path, timed: &Path, is_public: bool) {
     await_report(&pay());
     drop(watcher);
 
-    // The wallets of the first two releases have no ids.
-    if run(&["send", "--help"]).contains("--id") {
-        let link = run(&["request", PAYEE, "--amount", "2", "--reference", "order-17"]);
-        let link = link.lines().last().unwrap();
-        assert!(run(&["status", link]).starts_with("open"));
-        let [paid, repeated] = [(); 2].map(|()| run(&["pay", link, "--id", "a"]));
-        assert_eq!(paid.lines().next(), repeated.lines().next());
-        assert!(run(&["status", link]).starts_with("paid: 2 of 2"));
+    let link = run(&["request", PAYEE, "--amount", "2", "--reference", "order-17"]);
+    let link = link.lines().last().unwrap();
+    assert!(run(&["status", link]).starts_with("open"));
+    let [paid, repeated] = [(); 2].map(|()| run(&["pay", link, "--id", "a"]));
+    assert_eq!(paid.lines().next(), repeated.lines().next());
+    assert!(run(&["status", link]).starts_with("paid: 2 of 2"));
 
-        // The new wallet continues with the state directory.
-        let payout = ["send", PAYEE, "3", "--id", "b"];
-        let paid = run(&payout);
-        let repeated = output(&mut command_of(&support::timed().with_file_name("time-cli"), &payout));
-        assert_eq!(String::from_utf8_lossy(&repeated.stdout).lines().next(), paid.lines().next(), "{repeated:?}");
-    }
+    // The new wallet continues with the state directory.
+    let payout = ["send", PAYEE, "3", "--id", "b"];
+    let paid = run(&payout);
+    let repeated = output(&mut command_of(&support::timed().with_file_name("time-cli"), &payout));
+    assert_eq!(String::from_utf8_lossy(&repeated.stdout).lines().next(), paid.lines().next(), "{repeated:?}");
     assert!(cluster.stop().await);
 }
 

@@ -5,10 +5,18 @@ mod strangers;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_harness::heavy;
-use timecoin_testnet::sim::seeds::{run_all, run_each};
+use timecoin_testnet::sim::seeds::run_each;
 use timecoin_testnet::sim::{
-    Accidents, DiskFaults, Fault, Invariant, NetworkFaults, Scenario, SetFigures, run, run_with, run_with_sets,
+    self, Accidents, DiskFaults, Fault, Invariant, NetworkFaults, Report, Scenario, SetFigures, Violation,
 };
+
+fn run(scenario: &Scenario) -> Result<Report, Violation> {
+    run_with(scenario, &Accidents::default())
+}
+
+fn run_with(scenario: &Scenario, accidents: &Accidents) -> Result<Report, Violation> {
+    sim::run(scenario, accidents, None).map(|(report, _)| report)
+}
 
 #[test]
 fn the_same_seed_gives_the_same_run_byte_for_byte() {
@@ -25,7 +33,7 @@ fn the_same_seed_gives_the_same_run_byte_for_byte() {
 #[test]
 fn the_number_of_threads_changes_nothing() {
     let _permit = heavy();
-    let all = |threads| run_all(0..4, threads, Scenario::from_seed, |_| {});
+    let all = |threads| run_each(0..4, threads, |seed| run(&Scenario::from_seed(seed)), |_| {});
     assert_eq!(all(1), all(3));
 }
 
@@ -35,7 +43,7 @@ fn nothing_is_violated_under_faults() {
     let runs_with_groups = AtomicUsize::new(0);
     let sets = Mutex::new(SetFigures::default());
     let run_seed = |seed| {
-        let (report, figures) = run_with_sets(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None)?;
+        let (report, figures) = sim::run(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None)?;
         sets.lock().unwrap().add(figures);
         runs_with_groups.fetch_add(usize::from(report.count(Fault::RulesChanged) >= 3), Ordering::Relaxed);
         Ok(report)
@@ -118,7 +126,7 @@ fn survives(set: impl Fn(&mut Accidents)) -> timecoin_testnet::sim::Report {
     let mut accidents = Accidents::default();
     set(&mut accidents);
     let scenario = |seed| Scenario { epoch_blocks: 8, double_spends: 6, settle_ms: 90_000, ..Scenario::calm(seed) };
-    let outcome = run_each(0..10, 2, |seed| run_with(&scenario(seed), &accidents, None), |_| {});
+    let outcome = run_each(0..10, 2, |seed| run_with(&scenario(seed), &accidents), |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     outcome.report
 }
@@ -141,7 +149,7 @@ fn blocks_resume_after_any_pair_of_an_outage_and_upkeep_d_3_d_16_d_21() {
         // One, three and four validators: a sole one, all needed, and one to spare.
         let weights = vec![1; [1, 3, 4][seed as usize % 3]];
         let scenario = Scenario { weights, faulty_ms: 30_000, settle_ms: 90_000, ..Scenario::calm(seed) };
-        let (report, figures) = run_with_sets(&scenario, &accidents, None)?;
+        let (report, figures) = sim::run(&scenario, &accidents, None)?;
         sets.lock().unwrap().add(figures);
         Ok(report)
     };
@@ -164,7 +172,7 @@ fn blocks_resume_when_the_only_copy_of_the_last_block_is_lost_d_16() {
         scenario.disks.tidy_blocks = if seed < 6 { 1 } else { 1_000 };
         scenario
     };
-    let outcome = run_each(0..12, 2, |seed| run_with(&scenario(seed), &accidents, None), |_| {});
+    let outcome = run_each(0..12, 2, |seed| run_with(&scenario(seed), &accidents), |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     assert_eq!(outcome.report.count(Fault::OldImage), 12);
 }
@@ -366,7 +374,7 @@ fn slowest_ms(validators: usize, network: &NetworkFaults) -> u64 {
         settle_ms: 600_000,
         ..Scenario::calm(seed)
     };
-    let outcome = run_all(0..3, 2, scenario, |_| {});
+    let outcome = run_each(0..3, 2, |seed| run(&scenario(seed)), |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     assert!(outcome.report.by_block > 0, "votes were split");
     let slowest_ms = outcome.report.finality(100);
@@ -406,7 +414,7 @@ fn absent_validators_slow_blocks_by_at_most_a_fifth_more_r_17() {
 fn accidents_at_a_first_start_halt_no_chain_and_damage_no_file() {
     let _permit = heavy();
     for seed in [2_620, 9_600_006] {
-        run_with_sets(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None).unwrap();
+        sim::run(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None).unwrap();
     }
 }
 
@@ -429,6 +437,6 @@ fn payments_that_no_pool_has_room_for_are_settled_on_slow_links_in_the_shortest_
         let network = NetworkFaults { regions: 4, delay_ms: 1_100, absent: 1, ..calm.network };
         Scenario { byzantine: 1, network, epoch_blocks: 2, payments: 24, settle_ms: 600_000, ..calm }
     };
-    let outcome = run_each(0..4, 2, |seed| run_with(&scenario(seed), &accidents, None), |_| {});
+    let outcome = run_each(0..4, 2, |seed| run_with(&scenario(seed), &accidents), |_| {});
     assert!(outcome.violations.is_empty() && outcome.report.by_block > 0, "{outcome:#?}");
 }

@@ -7,14 +7,14 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::receipt::Receipt;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_testnet::sim::strangers::{self, Step};
-use timecoin_testnet::sim::{Accidents, Fault, NetworkFaults, Report, Scenario, SetFigures, Violation, run_with_sets};
+use timecoin_testnet::sim::{self, Accidents, Fault, NetworkFaults, Report, Scenario, SetFigures, Violation};
 
 /// Runs four founders of 10,000 TIME, whose programs know the rule sets up to `rules`.
 fn run(strangers: &[Vec<Step>], rules: u32) -> Result<(Report, SetFigures), Violation> {
     let mut accidents = Accidents::default();
     accidents.strangers = strangers.to_vec();
     accidents.rules_max = RuleSet::new(rules);
-    run_with_sets(&Scenario { weights: vec![10; 4], payments: 4, ..Scenario::calm(1) }, &accidents, None)
+    sim::run(&Scenario { weights: vec![10; 4], payments: 4, ..Scenario::calm(1) }, &accidents, None)
 }
 
 /// Asserts that the strangers halt the chain under rule set 2 and not under set 3, and returns the
@@ -97,9 +97,9 @@ fn a_run_is_named_if_liars_come_to_hold_a_third_under_set_3_and_fails_under_set_
     let scenario = Scenario { weights, leavers: 1, byzantine: 2, network, payments: 4, faulty_ms: 500, ..calm };
     let mut accidents = Accidents::default();
     accidents.strangers = vec![Vec::new()];
-    assert_eq!(run_with_sets(&scenario, &accidents, None).unwrap().1.lost_to_liars, [1]);
+    assert_eq!(sim::run(&scenario, &accidents, None).unwrap().1.lost_to_liars, [1]);
     accidents.rules_max = RuleSet::new(2);
-    assert!(run_with_sets(&scenario, &accidents, None).is_err());
+    assert!(sim::run(&scenario, &accidents, None).is_err());
 }
 
 /// In some seeds a large validator withdraws just after a stranger vanished.
@@ -120,7 +120,7 @@ fn a_run_is_named_if_it_halts_because_a_third_of_a_set_is_absent_v_8() {
             settle_ms: 60_000,
             ..calm
         };
-        run_with_sets(&scenario, &accidents, None).unwrap().1
+        sim::run(&scenario, &accidents, None).unwrap().1
     };
     let halted = (0..40).map(figures).find(|sets| !sets.without_quorum.is_empty()).unwrap();
     assert!(halted.absent_permille >= 333, "{halted}");

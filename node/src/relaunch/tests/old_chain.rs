@@ -82,8 +82,16 @@ impl OldChain {
         let seals: Vec<_> = self.members().iter().filter(|_| closes).map(seal).collect();
         let parent_commit = self.headers.last().map(|last| last.commit.clone());
         let parts = BlockParts { parent_commit, transactions: &transactions, seals: &seals, evidence: &[] };
-        let built =
-            build_block(&self.state, &self.genesis.params, &self.ledger, 0, validator(0).public(), parts).unwrap();
+        let built = build_block(
+            &self.state,
+            &self.genesis.params,
+            &self.ledger,
+            0,
+            validator(0).public(),
+            parts,
+            self.state.rules,
+        )
+        .unwrap();
         assert_eq!(built.0.transactions.len(), payments.len());
         built
     }

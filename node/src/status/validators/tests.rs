@@ -8,7 +8,7 @@ use timecoin_protocol::finality::Seal;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
-use timecoin_protocol::ledger::{BlockParts, build_block_with_rules, genesis_state};
+use timecoin_protocol::ledger::{BlockParts, build_block, genesis_state};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Output, Utxo};
 use timecoin_protocol::validator::Round;
@@ -72,8 +72,7 @@ impl Chain {
         let parts = BlockParts { parent_commit, transactions: &[], seals: &seals, evidence: &[] };
         let (proposer, rules) = (state.validators.members()[0].key, state.rules.next().unwrap_or(state.rules));
         let utxos: BTreeMap<OutPoint, Utxo> = BTreeMap::new();
-        self.state =
-            build_block_with_rules(state, &self.genesis.params, &utxos, 0, proposer, parts, rules).unwrap().1.state;
+        self.state = build_block(state, &self.genesis.params, &utxos, 0, proposer, parts, rules).unwrap().1.state;
     }
 
     pub fn epochs(&mut self, count: u64, absent: &[u16]) {

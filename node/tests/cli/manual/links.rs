@@ -1,4 +1,4 @@
-//! The ways to a page: links between pages, the index of the guides, and what released programs cite.
+//! The ways to a page: links between pages, the index of the guides, and what the programs cite.
 
 use std::path::{Path, PathBuf};
 
@@ -44,14 +44,13 @@ fn manual(page: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(page)).expect(page)
 }
 
-/// Released messages, units and configuration files cannot be changed, so these words must stay on their pages.
+/// Messages and configuration files send the reader to these pages for these answers.
 #[test]
-fn the_pages_that_releases_cite_lead_to_their_answers() {
-    let cited: [(&str, &[&str]); 8] = [
+fn the_pages_that_the_programs_cite_lead_to_their_answers() {
+    let cited: [(&str, &[&str]); 7] = [
         ("CHECKPOINTS.md", &["checkpoints = "]),
         ("KEYS.md", &["# Change the validator key", "# A leaked validator key"]),
         ("NETWORK.md", &["network.external", "reserved_only", "peers_max"]),
-        ("OPERATIONS.md", &["Checkpoints", "Behind nginx"]),
         ("RECOVERY.md", &["# Signing is disabled", "# A testnet is reset", "A wrong genesis file", "# A wrong date"]),
         ("RELAUNCH.md", &["# Wallets"]),
         ("SYNC.md", &["round trip", "backup", "16 MiB"]),

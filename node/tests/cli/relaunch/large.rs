@@ -62,7 +62,8 @@ fn fill(directory: &Path, outputs: usize, owners: usize) -> ChainState {
         let transactions: Vec<_> = payments.by_ref().take(PAYMENTS_PER_BLOCK).collect();
         let parts = BlockParts { parent_commit, transactions: &transactions, seals: &seals, evidence: &[] };
         let time_ms = if number == blocks { now_ms() + YEAR_MS } else { 0 };
-        let (block, delta) = build_block(&state, &genesis.params, &ledger, time_ms, validator.public(), parts).unwrap();
+        let (block, delta) =
+            build_block(&state, &genesis.params, &ledger, time_ms, validator.public(), parts, state.rules).unwrap();
         assert_eq!(block.closing.closes(), number == blocks);
         let (height, hash, round) = (block.header.height, block.header.hash(), Round(0));
         let vote = BlockVote::sign(state.epoch, height, round, BlockPhase::Precommit, Some(hash), &validator, &network);

@@ -1,6 +1,5 @@
 //! Compares an answer with its recording.
 
-use super::player::Step;
 use serde_json::{Value, json};
 use std::mem::discriminant;
 
@@ -23,6 +22,7 @@ const BY_TYPE: &[(&str, &str)] = &[
     // Clocks
     (ANY, "admitted_ms"),
     ("explaintransaction", "time_ms"),
+    ("getblockchaininfo", "now_ms"),
     ("getmempoolentry", "time"),
     ("getmempoolentry", "time_ms"),
     ("getpeerinfo", "connected_at"),
@@ -42,16 +42,6 @@ const BY_TYPE: &[(&str, &str)] = &[
     ("getnetworkinfo", "version"),
     ("getpeerinfo", "agent"),
 ];
-
-/// Applies the deliberate changes since the release to a recorded answer.
-pub fn amend(step: &Step, recorded: &mut Value) {
-    // The tier of a joining validator follows its bond, and no longer its weight, which is still 0.
-    if step.method() == "masternodelist"
-        && let Some(tier) = recorded.pointer_mut("/body/result/2/tier")
-    {
-        *tier = json!("bronze");
-    }
-}
 
 /// Returns the recorded fields that are missing or changed in the answer to `method`.
 pub fn differences(method: &str, recorded: &Value, answer: &Value) -> Vec<String> {

@@ -1,9 +1,9 @@
-//! The RPC still answers as release dd84637 did.
+//! The RPC still answers as the last release, 0.7.0, did.
 //!
-//! `data/calls-dd84637.jsonl.zst` holds calls to that release on its stored network, one per line,
+//! `data/calls-0.7.0.jsonl.zst` holds calls to that release on a stored network, one per line,
 //! each with its answer. The test repeats them against the current program on the same files. Every
 //! recorded field must be present and equal; new fields are allowed. [`compare`] lists the fields of
-//! which only the type counts, and the values that changed on purpose.
+//! which only the type counts.
 //!
 //! With `TIMECOIN_RECORD_PROGRAM=PATH/timed`, the same test first sends the calls of [`script`] to
 //! that program and overwrites the recording. It then replays them against that program, which shows
@@ -15,7 +15,7 @@ mod player;
 mod script;
 mod types;
 
-use compare::{amend, differences};
+use compare::differences;
 use player::{Player, Step};
 use ruzstd::decoding::StreamingDecoder;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
@@ -25,7 +25,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-const RECORDING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/calls-dd84637.jsonl.zst");
+const RECORDING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/calls-0.7.0.jsonl.zst");
 
 /// One line of the recording.
 #[derive(Deserialize, Serialize)]
@@ -57,10 +57,7 @@ fn recorded_calls_get_the_answers_of_the_release() {
         record(Path::new(program));
     }
     let mut player = Player::new(Path::new(released.as_deref().unwrap_or(env!("CARGO_BIN_EXE_timed"))));
-    let mut entries = recording();
-    if released.is_none() {
-        entries.iter_mut().for_each(|entry| amend(&entry.step, &mut entry.answer));
-    }
+    let entries = recording();
     let mut changed = Vec::new();
     for Entry { step, answer } in &entries {
         let found = differences(&step.method(), answer, &player.play(step, Some(answer)));

@@ -129,7 +129,7 @@ impl Player {
         let config = self.network.path(&format!("net/node-{}/config.toml", self.nodes.len() + 1));
         let mut timed = Node::run(command(text(&self.program)));
         timed.args(["--config", text(&config), "--no-metrics", "--no-web"]);
-        // The release knows no later rule set, and would not announce one.
+        // The stored chain is under this set. A later program would otherwise announce sets that the release lacks.
         timed.args(["--set", "consensus.rules_max=2"]);
         self.nodes.push(Node::start(timed.args(arguments)));
     }

@@ -1,4 +1,4 @@
-//! The types of `timecoin-api` read the release's results, so a new client works with an old node.
+//! The types of `timecoin-api` read the release's results, so a new client works with its nodes.
 
 use super::{Entry, recording};
 use serde::de::DeserializeOwned;
@@ -12,17 +12,21 @@ fn parse<T: DeserializeOwned>(result: &Value) -> serde_json::Result<()> {
 /// Parses the result of a method, or the content of a notification with this name.
 fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
     let parse = match name {
+        "addpeer" => parse::<api::PeerAdded>,
+        "banpeer" => parse::<api::PeerBanned>,
         "decoderawtransaction" => parse::<api::Transaction>,
+        "droppeer" => parse::<api::PeerDropped>,
         "estimatefee" => parse::<api::FeeEstimate>,
         "explaintransaction" => parse::<api::Explanation>,
         "exportsnapshot" => parse::<api::Snapshot>,
         "getaddresshistory" => parse::<api::History>,
         "getbalance" => parse::<api::Balance>,
+        "getbalances" => parse::<api::Balances>,
         "getblock" => parse::<api::AtHeight<api::Block>>,
         "getblockchaininfo" => parse::<api::ChainInfo>,
         "getblockheader" => parse::<api::AtHeight<api::ChainHeader>>,
         "getconsensusinfo" => parse::<api::ConsensusInfo>,
-        "getheaders" => parse::<Vec<api::SignedHeader>>,
+        "getheaderpath" | "getheaders" => parse::<Vec<api::SignedHeader>>,
         "getmempoolentry" => parse::<api::PoolEntry>,
         "getmempoolinfo" => parse::<api::PoolInfo>,
         "getnetworkinfo" => parse::<api::NetworkInfo>,
@@ -30,19 +34,29 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "getrawmempool" => parse::<api::Pool>,
         "getrawtransaction" => parse::<api::RawTransaction>,
         "getreceipt" => parse::<api::Receipt>,
+        "getslashedstake" => parse::<api::SlashedStake>,
         "gettransaction" => parse::<api::TransactionDetails>,
-        "gettransactionfinality" | "waittransactionfinality" | "finality" => parse::<api::FinalityWithReceipt>,
+        "gettransactionfinality" | "sendandwait" | "waittransactionfinality" | "finality" => {
+            parse::<api::FinalityWithReceipt>
+        }
         "gettxout" => parse::<Option<api::TxOut>>,
         "gettxoutsetinfo" => parse::<api::OutputSet>,
         "getvalidators" => parse::<api::Validators>,
+        "listbanned" => parse::<Vec<api::Ban>>,
         "listunspent" => parse::<Vec<api::Unspent>>,
         "masternodelist" => parse::<Vec<api::Masternode>>,
         "masternodestatus" => parse::<api::MasternodeStatus>,
+        "selectcoins" => parse::<api::Selection>,
         "sendrawtransactions" => parse::<Vec<api::Submission>>,
+        "setloglevel" => parse::<api::LogFilterChange>,
+        "sumbalances" => parse::<api::BalanceSum>,
         "testmempoolaccept" => parse::<Vec<api::Verdict>>,
+        "unbanpeer" => parse::<api::PeerUnbanned>,
         "validateaddress" => parse::<api::AddressCheck>,
         "address" => parse::<api::AddressNews>,
         "block" => parse::<api::NewBlock>,
+        // Its type belongs to the node.
+        "getactivity" => return Ok(()),
         // The recording has only a summary of it.
         "rpc.discover" => return Ok(()),
         _ if !result.is_object() && !result.is_array() => return Ok(()),

@@ -20,7 +20,7 @@ fn decide(opened: &mut Opened, genesis: &Genesis, state: &ChainState, parent: Op
     let voter = state.validators.members()[0].key;
     let seal = Arc::new(Seal { epoch: state.epoch, txids: Vec::new(), voter, signature: Signature([2; 64]) });
     let parts = BlockParts { parent_commit: parent, seals: &[seal], ..BlockParts::default() };
-    let (block, delta) = build_block(state, &genesis.params, &opened.ledger, 0, proposer, parts).unwrap();
+    let (block, delta) = build_block(state, &genesis.params, &opened.ledger, 0, proposer, parts, state.rules).unwrap();
     let delta = Arc::new(delta);
     let commit = Commit {
         height: delta.state.height,

@@ -174,7 +174,7 @@ impl Node {
         let parent_commit = self.parent_commit.take();
         let parts = BlockParts { parent_commit, transactions: &transfers, seals: &[], evidence: &[] };
         let (block, delta) =
-            build_block(&state, &genesis.params, &self.ledger, time_ms, key(1).public(), parts).unwrap();
+            build_block(&state, &genesis.params, &self.ledger, time_ms, key(1).public(), parts, state.rules).unwrap();
         assert_eq!(delta.txids.len(), transactions.len(), "a transfer was left out");
         let (hash, height) = (block.header.hash(), block.header.height);
         let vote = BlockVote::sign(

@@ -103,7 +103,9 @@ impl Node {
         let ledger = self.engine.ledger_mut();
         let params = &network().genesis.params;
         let parts = BlockParts { parent_commit: commit, transactions: &transactions, seals: &seals, evidence: &[] };
-        build_block(&state, params, &*ledger, time_ms, proposer.public(), parts).expect("memory does not fail").0
+        build_block(&state, params, &*ledger, time_ms, proposer.public(), parts, state.rules)
+            .expect("memory does not fail")
+            .0
     }
 
     /// Returns the round's proposer, or another validator if it is this node's turn. Rarely returns

@@ -119,7 +119,12 @@ impl TwoSeals {
 
     /// Builds evidence from the list hashes and signatures of two seals, if the lists differ.
     #[must_use]
-    pub fn of_lists(voter: PublicKey, epoch: Epoch, one: (Hash, Signature), other: (Hash, Signature)) -> Option<Self> {
+    pub(crate) fn of_lists(
+        voter: PublicKey,
+        epoch: Epoch,
+        one: (Hash, Signature),
+        other: (Hash, Signature),
+    ) -> Option<Self> {
         Some(Self { voter, epoch, sides: ordered(one, other, |side| side.0)? })
     }
 }

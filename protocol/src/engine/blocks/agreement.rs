@@ -16,7 +16,7 @@ use alloc::sync::Arc;
 impl Blocks {
     /// Revalidates candidates whose missing data may have arrived. Returns whether there is work
     /// to [run](Self::run).
-    pub fn revalidate_if_due(&mut self, now: Time) -> bool {
+    pub(crate) fn revalidate_if_due(&mut self, now: Time) -> bool {
         let is_due = !self.rounds.is_paused && self.rounds.revalidate_at.take_if(|at| *at <= now).is_some();
         if is_due {
             self.rounds.validate_candidates();
@@ -27,7 +27,7 @@ impl Blocks {
     }
 
     /// Starts the height if it is due. Returns whether there is work to [run](Self::run).
-    pub fn start_if_due(&mut self, now: Time) -> bool {
+    pub(crate) fn start_if_due(&mut self, now: Time) -> bool {
         let is_due = !self.rounds.started && self.rounds.start_at <= now;
         if is_due {
             self.rounds.started = true;
@@ -38,7 +38,7 @@ impl Blocks {
     }
 
     /// Takes the next expired timeout. Returns whether there is work to [run](Self::run).
-    pub fn take_timeout(&mut self, cx: &StepContext<'_>) -> bool {
+    pub(crate) fn take_timeout(&mut self, cx: &StepContext<'_>) -> bool {
         let rounds = &mut self.rounds;
         if !rounds.started || rounds.is_paused || rounds.decided.is_some() {
             return false;

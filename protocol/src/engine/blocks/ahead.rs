@@ -18,13 +18,13 @@ pub(super) struct Ahead {
 
 impl Ahead {
     /// Keeps the first vote of a validator in a round and phase, and returns it.
-    pub fn keep_vote(&mut self, index: ValidatorIndex, vote: BlockVote) -> Option<BlockVote> {
+    pub(crate) fn keep_vote(&mut self, index: ValidatorIndex, vote: BlockVote) -> Option<BlockVote> {
         let fits = vote.round.0 < AHEAD_ROUNDS && self.votes.len() < AHEAD_VOTES_MAX;
         fits.then(|| *self.votes.entry((vote.epoch, vote.round, vote.phase, index)).or_insert(vote))
     }
 
     /// Stores a proposal from the proposer that `seed` selects. Returns the earlier one, if any.
-    pub fn keep_proposal(&mut self, seed: BlockHash, proposal: &Proposal) -> Option<Proposal> {
+    pub(crate) fn keep_proposal(&mut self, seed: BlockHash, proposal: &Proposal) -> Option<Proposal> {
         if proposal.round.0 >= AHEAD_ROUNDS {
             return None;
         }

@@ -49,18 +49,18 @@ impl Attendance {
     }
 
     /// Records whether a validator missed a round in which it was the proposer.
-    pub fn note_proposer(&mut self, key: PublicKey, missed: bool) {
+    pub(crate) fn note_proposer(&mut self, key: PublicKey, missed: bool) {
         self.conduct.entry(key).or_default().missed_proposal = missed;
     }
 
     /// Returns whether a validator's last round as proposer passed without a proposal.
-    pub fn has_missed_proposal(&self, key: &PublicKey) -> bool {
+    pub(crate) fn has_missed_proposal(&self, key: &PublicKey) -> bool {
         self.conduct.get(key).is_some_and(|conduct| conduct.missed_proposal)
     }
 
     /// Returns whether this node saw the last `blocks` commits, at most 128, and none of them has
     /// the validator's precommit.
-    pub fn was_absent(&self, key: &PublicKey, blocks: u64) -> bool {
+    pub(crate) fn was_absent(&self, key: &PublicKey, blocks: u64) -> bool {
         let absent = self.conduct.get(key).map_or(0, |conduct| conduct.signed.trailing_zeros().min(conduct.blocks));
         u64::from(absent) >= blocks.min(PARTICIPATION_BLOCKS.into())
     }

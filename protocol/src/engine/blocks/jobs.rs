@@ -12,7 +12,7 @@ use crate::finality::Seal;
 use crate::genesis::Params;
 use crate::hash::{BlockHash, Txid};
 use crate::keys::PublicKey;
-use crate::ledger::{BlockDelta, BlockParts, ChainState, Unavailable, UtxoSet, apply_block, build_block_with_rules};
+use crate::ledger::{BlockDelta, BlockParts, ChainState, Unavailable, UtxoSet, apply_block, build_block};
 use crate::rules::RuleSet;
 use crate::transaction::Transaction;
 use crate::validator::Round;
@@ -83,7 +83,7 @@ impl BlockJob {
             Frame::Own { time_ms, proposer, parent_commit, seals, evidence, rules } => {
                 let parts =
                     BlockParts { parent_commit, transactions: &transactions, seals: &seals, evidence: &evidence };
-                let (block, delta) = build_block_with_rules(&state, &params, utxos, time_ms, proposer, parts, rules)?;
+                let (block, delta) = build_block(&state, &params, utxos, time_ms, proposer, parts, rules)?;
                 let mut included = delta.txids.iter().peekable();
                 let offered = transactions.into_iter();
                 let bodies = offered.filter_map(|body| Some((*included.next_if_eq(&&body.txid())?, body))).collect();

@@ -151,7 +151,7 @@ impl Blocks {
 
     /// If a proposal is waiting for this transaction, stores it independently of the pool and
     /// revalidates the proposal (B-13).
-    pub fn on_body(&mut self, body: &Transaction, now: Time) {
+    pub(crate) fn on_body(&mut self, body: &Transaction, now: Time) {
         if self.rounds.needed.is_empty() {
             return;
         }
@@ -169,7 +169,7 @@ impl Blocks {
 
     /// Returns the messages a peer in `round` needs (N-6): proposals from that round on, and the
     /// latest votes from the previous round on.
-    pub fn messages_from(&self, round: Round) -> (Vec<Proposal>, Vec<BlockVote>) {
+    pub(crate) fn messages_from(&self, round: Round) -> (Vec<Proposal>, Vec<BlockVote>) {
         let proposals = self.rounds.candidates.range(round..).map(|(_, candidate)| candidate.proposal.as_ref().clone());
         let below = Round(round.0.saturating_sub(1));
         let votes = self.rounds.votes.range((below, BlockPhase::Prevote, 0)..).map(|(_, vote)| *vote);
@@ -179,7 +179,7 @@ impl Blocks {
     }
 
     /// Revalidates proposals and seals after a certificate or a transaction has arrived.
-    pub fn on_new_data(&mut self, now: Time) {
+    pub(crate) fn on_new_data(&mut self, now: Time) {
         self.sealing.wake();
         if self.rounds.decided.is_none() && self.rounds.candidates.values().any(|candidate| !candidate.settled) {
             self.rounds.revalidate_at = Some(now);
@@ -244,7 +244,7 @@ impl Blocks {
     }
 
     /// Ends the height of a block that is about to be put on the chain.
-    pub fn end_height(&mut self, block: &CommittedBlock, delta: &BlockDelta, cx: &mut StepContext<'_>) {
+    pub(crate) fn end_height(&mut self, block: &CommittedBlock, delta: &BlockDelta, cx: &mut StepContext<'_>) {
         // Look for equivocation among the precommits.
         let commit = &block.commit;
         self.compare_with_stored((commit.round, BlockPhase::Precommit, commit.block), &commit.signatures, cx);
@@ -269,7 +269,7 @@ impl Blocks {
     }
 
     /// Forgets the seals of an epoch that has ended.
-    pub fn end_epoch(&mut self) {
+    pub(crate) fn end_epoch(&mut self) {
         self.sealing = Sealing::default();
     }
 
@@ -287,7 +287,7 @@ impl Blocks {
     }
 
     /// Schedules the start of the height for the date at which its block is due (B-14).
-    pub fn schedule_start(&mut self, chain: &Chain, now: Time) {
+    pub(crate) fn schedule_start(&mut self, chain: &Chain, now: Time) {
         self.rounds.start_at = now.max(chain.dates.time_of(chain.state.next_due_ms(&chain.params), now));
     }
 }

@@ -26,7 +26,7 @@ impl Pacing {
     }
 
     /// Starts to wait `timeout_ms` for the proposal of `round`.
-    pub fn begin_round(&mut self, round: Round, timeout_ms: u64, now: Time) {
+    pub(crate) fn begin_round(&mut self, round: Round, timeout_ms: u64, now: Time) {
         self.awaited.insert(round, now);
         let interval_ms = timeout_ms.div_ceil(REQUEST_PARTS).max(1);
         self.request = Some((now.plus_ms(interval_ms), interval_ms));
@@ -44,7 +44,7 @@ impl Pacing {
     }
 
     /// Returns whether to request the current proposal now.
-    pub fn take_request(&mut self, is_missing: bool, now: Time) -> bool {
+    pub(crate) fn take_request(&mut self, is_missing: bool, now: Time) -> bool {
         if !is_missing {
             self.request = None;
         }
@@ -56,7 +56,7 @@ impl Pacing {
     /// Shortens the timeout by a third, so that it recovers together with the network. A height that
     /// could not have shown a slow proposal in round 0 leaves it alone: otherwise some validator would
     /// always be too hasty for the only round that settles split votes (B-11).
-    pub fn end_height(&mut self, could_measure: bool) {
+    pub(crate) fn end_height(&mut self, could_measure: bool) {
         let timeout_ms = if could_measure { self.timeout_ms * 2 / 3 } else { self.timeout_ms };
         *self = Self { timeout_ms, ..Self::default() };
     }

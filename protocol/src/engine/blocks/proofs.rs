@@ -31,7 +31,7 @@ impl Blocks {
 
     /// Extracts prevote quorums from the votes of a status response. They may be the only way to
     /// learn why a validator is locked.
-    pub fn take_proofs_among(&mut self, votes: &[BlockVote], cx: &mut StepContext<'_>) {
+    pub(crate) fn take_proofs_among(&mut self, votes: &[BlockVote], cx: &mut StepContext<'_>) {
         let validators = cx.chain.validators();
         let about = (cx.chain.state.epoch, cx.chain.next_height(), BlockPhase::Prevote);
         let mut found: BTreeMap<ProofName, BTreeMap<ValidatorIndex, CommitSignature>> = BTreeMap::new();
@@ -76,7 +76,7 @@ impl Blocks {
 
     /// Returns the prevotes of the latest quorum that this node knows of: the next proposer may
     /// lack it.
-    pub fn latest_proof(&self, cx: &StepContext<'_>) -> Vec<BlockVote> {
+    pub(crate) fn latest_proof(&self, cx: &StepContext<'_>) -> Vec<BlockVote> {
         let proven = self.rounds.proofs.keys().copied();
         let latest = proven.chain(self.rounds.agreement.locks().valid).max_by_key(|(round, _)| *round);
         latest.map(|name| prevotes_of(name, &self.rounds.proof_of(name.0, name.1), cx).collect()).unwrap_or_default()

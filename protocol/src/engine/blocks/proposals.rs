@@ -88,7 +88,7 @@ impl Blocks {
     }
 
     /// Asks the proposer for its status while gossip does not deliver its proposal (B-13).
-    pub fn request_proposal(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn request_proposal(&mut self, cx: &mut StepContext<'_>) {
         let round = self.round();
         let is_missing = self.rounds.decided.is_none()
             && self.rounds.agreement.current_step() == Step::Propose
@@ -104,7 +104,7 @@ impl Blocks {
     }
 
     /// Handles a proposal whose signature is verified.
-    pub fn on_proposal(&mut self, from: Option<PeerTag>, proposal: Proposal, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_proposal(&mut self, from: Option<PeerTag>, proposal: Proposal, cx: &mut StepContext<'_>) {
         self.recognize_proposal(&proposal, cx);
         let header = &proposal.block.header;
         let state = &cx.chain.state;

@@ -35,31 +35,31 @@ impl RestoredRounds {
 
 impl Blocks {
     /// Restores the body of a transaction that only a proposal needs.
-    pub fn restore_body(&mut self, txid: Txid, transaction: Arc<Transaction>) {
+    pub(crate) fn restore_body(&mut self, txid: Txid, transaction: Arc<Transaction>) {
         self.rounds.bodies.insert(txid, transaction);
     }
 
     /// Restores a proposal that this validator made or voted for, with its transactions: the pool
     /// may have no room for them.
-    pub fn restore_proposal(&mut self, proposal: Arc<Proposal>, payments: &Payments) {
+    pub(crate) fn restore_proposal(&mut self, proposal: Arc<Proposal>, payments: &Payments) {
         self.keep_bodies(&proposal.block.txids, payments);
         self.rounds.restored.proposals.push(proposal);
     }
 
     /// Restores one of our votes and the resulting locks.
-    pub fn restore_vote(&mut self, vote: BlockVote, locks: Locks) {
+    pub(crate) fn restore_vote(&mut self, vote: BlockVote, locks: Locks) {
         self.restore_round(vote.round);
         self.rounds.restored.votes.push(vote);
         self.rounds.restored.locks = locks;
     }
 
     /// Restores the proof of lock for a valid block.
-    pub fn restore_proof(&mut self, round: Round, block: BlockHash, proof: Vec<CommitSignature>) {
+    pub(crate) fn restore_proof(&mut self, round: Round, block: BlockHash, proof: Vec<CommitSignature>) {
         self.rounds.proofs.insert((round, block), proof);
     }
 
     /// Restores the round that this validator had reached.
-    pub fn restore_round(&mut self, round: Round) {
+    pub(crate) fn restore_round(&mut self, round: Round) {
         self.rounds.restored.round = self.rounds.restored.round.max(round);
     }
 
@@ -93,7 +93,7 @@ impl Blocks {
     }
 
     /// Returns the precommit of `own` for the last block, which no peer may have stored yet (D-16).
-    pub fn last_precommit(&self, own: PublicKey, state: &ChainState) -> Option<Record> {
+    pub(crate) fn last_precommit(&self, own: PublicKey, state: &ChainState) -> Option<Record> {
         let commit = self.last_commit.as_ref()?;
         let index = state.signers.validators.index_of(&own)?;
         let vote = BlockVote {
@@ -110,7 +110,7 @@ impl Blocks {
 
     /// Joins the agreement after recovery (D-18), restarting it from the journal and the messages
     /// received since.
-    pub fn take_part(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn take_part(&mut self, cx: &mut StepContext<'_>) {
         if self.rounds.decided.is_some() {
             return; // nothing left to sign at this height
         }

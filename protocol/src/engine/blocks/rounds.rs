@@ -124,7 +124,7 @@ impl Rounds {
     }
 
     /// Returns the maximum number of rounds that may currently be stored.
-    pub fn rounds_max(&self) -> usize {
+    pub(crate) fn rounds_max(&self) -> usize {
         let last = self.round().0.saturating_add(ROUNDS_AHEAD_MAX);
         usize::try_from(last).unwrap_or(usize::MAX).saturating_add(1)
     }
@@ -145,7 +145,7 @@ impl Rounds {
     }
 
     /// Queues the unsettled proposals for revalidation.
-    pub fn validate_candidates(&mut self) {
+    pub(crate) fn validate_candidates(&mut self) {
         let open = self.candidates.iter().filter(|(_, candidate)| !candidate.settled);
         self.tasks.extend(open.map(|(round, _)| Task::Validate(*round)));
     }
@@ -156,12 +156,12 @@ impl Rounds {
     }
 
     /// Returns the first candidate that proposes the block with `hash`.
-    pub fn candidate_of(&self, hash: BlockHash) -> Option<&Candidate> {
+    pub(crate) fn candidate_of(&self, hash: BlockHash) -> Option<&Candidate> {
         self.candidates.values().find(|candidate| candidate.hash == hash)
     }
 
     /// Queues a vote for the agreement.
-    pub fn advance_vote(&mut self, voter: ValidatorIndex, vote: &BlockVote) {
+    pub(crate) fn advance_vote(&mut self, voter: ValidatorIndex, vote: &BlockVote) {
         let BlockVote { round, phase, block, .. } = *vote;
         self.advance(RoundEvent::Vote { round, phase, block, voter });
     }
@@ -181,7 +181,7 @@ impl Rounds {
 
     /// Stores a validator's first vote in a round and phase. Returns the earlier vote if there is
     /// one.
-    pub fn keep_vote(&mut self, index: ValidatorIndex, vote: BlockVote) -> Option<BlockVote> {
+    pub(crate) fn keep_vote(&mut self, index: ValidatorIndex, vote: BlockVote) -> Option<BlockVote> {
         match self.votes.entry((vote.round, vote.phase, index)) {
             Entry::Occupied(first) => Some(*first.get()),
             Entry::Vacant(place) => {
@@ -198,13 +198,17 @@ impl Rounds {
     }
 
     /// Returns the votes of one round and phase, in order of the validators.
-    pub fn votes_of(&self, round: Round, phase: BlockPhase) -> impl Iterator<Item = (ValidatorIndex, &BlockVote)> {
+    pub(crate) fn votes_of(
+        &self,
+        round: Round,
+        phase: BlockPhase,
+    ) -> impl Iterator<Item = (ValidatorIndex, &BlockVote)> {
         let range = (round, phase, 0)..=(round, phase, ValidatorIndex::MAX);
         self.votes.range(range).map(|((_, _, index), vote)| (*index, vote))
     }
 
     /// Returns the available prevotes for a proof of lock.
-    pub fn proof_of(&self, round: Round, block: BlockHash) -> Vec<CommitSignature> {
+    pub(crate) fn proof_of(&self, round: Round, block: BlockHash) -> Vec<CommitSignature> {
         let stored = self.proofs.get(&(round, block)).into_iter().flatten().cloned();
         let mut found: BTreeMap<ValidatorIndex, CommitSignature> =
             stored.map(|entry| (entry.validator, entry)).collect();

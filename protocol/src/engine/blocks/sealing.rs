@@ -91,7 +91,7 @@ impl Sealing {
 
     /// Returns the other validators' seals in `closing` that still need persisting, and marks them
     /// as persisted for the epoch.
-    pub fn take_unrecorded(&mut self, closing: &Closing) -> Vec<Arc<Seal>> {
+    pub(crate) fn take_unrecorded(&mut self, closing: &Closing) -> Vec<Arc<Seal>> {
         let ids = closing.seals.iter().map(|seal| (seal.validator, seal.list));
         let held = ids.filter_map(|id| Some((id, self.seals.get(&id)?)));
         let of_others = held.filter(|(_, seal)| self.own.as_ref().is_none_or(|own| own.voter != seal.voter));
@@ -131,7 +131,7 @@ impl Sealing {
     }
 
     /// Returns the seals that a proposal of this node may name, in order of the validators.
-    pub fn usable_seals(&mut self, payments: &Payments) -> Vec<Arc<Seal>> {
+    pub(crate) fn usable_seals(&mut self, payments: &Payments) -> Vec<Arc<Seal>> {
         self.find_usable(payments);
         self.usable.iter().filter_map(|id| self.seals.get(id).cloned()).collect()
     }
@@ -145,7 +145,7 @@ impl Sealing {
 
     /// Returns whether a proposal's seals have valid signatures (E-5). Skips seals verified
     /// earlier.
-    pub fn are_valid(&self, closing: &Closing, cx: &StepContext<'_>) -> bool {
+    pub(crate) fn are_valid(&self, closing: &Closing, cx: &StepContext<'_>) -> bool {
         let signer = |seal: &Arc<Seal>| (seal.voter, seal.signature);
         let named = closing.seals.iter().filter_map(|seal| self.seals.get(&(seal.validator, seal.list)));
         let known: BTreeSet<(PublicKey, Signature)> = named.map(signer).collect();
@@ -157,7 +157,7 @@ impl Sealing {
 impl Blocks {
     /// Seals the epoch when due (E-4). The seal is made once, is persisted, and lists this
     /// validator's outstanding Commit votes.
-    pub fn seal_if_due(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
+    pub(crate) fn seal_if_due(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         // A second seal could list other payments, and would be equivocation.
         if !cx.is_sealing() || self.sealing.own.is_some() {
             return;
@@ -170,7 +170,7 @@ impl Blocks {
     }
 
     /// Restores a seal of the epoch from the journal.
-    pub fn restore_seal(&mut self, seal: Arc<Seal>, cx: &mut StepContext<'_>) {
+    pub(crate) fn restore_seal(&mut self, seal: Arc<Seal>, cx: &mut StepContext<'_>) {
         match cx.chain.validators().index_of(&seal.voter) {
             Some(index) if !cx.signer.is_own(&seal.voter) => {
                 let id = (index, seal.list());
@@ -186,7 +186,7 @@ impl Blocks {
     }
 
     /// Handles a seal whose signature is verified.
-    pub fn on_seal(&mut self, peer: PeerTag, seal: Seal, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_seal(&mut self, peer: PeerTag, seal: Seal, cx: &mut StepContext<'_>) {
         if !seal.has_valid_form() {
             return cx.effect(Effect::Penalty(peer, Offence::InvalidVote));
         }
@@ -216,7 +216,7 @@ impl Blocks {
     }
 
     /// Starts the next height early if it can close the epoch (E-5). Returns whether it did.
-    pub fn start_if_closable(&mut self, payments: &Payments, cx: &StepContext<'_>) -> bool {
+    pub(crate) fn start_if_closable(&mut self, payments: &Payments, cx: &StepContext<'_>) -> bool {
         if !cx.is_sealing() {
             return false;
         }
@@ -231,7 +231,7 @@ impl Blocks {
     }
 
     /// Requests the data still needed to close the epoch.
-    pub fn request_seals(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
+    pub(crate) fn request_seals(&mut self, payments: &Payments, cx: &mut StepContext<'_>) {
         if !cx.is_sealing() || self.sealing.retry_at > cx.now {
             return;
         }
@@ -243,7 +243,7 @@ impl Blocks {
     }
 
     /// Returns a status request listing the seals and evidence this node already has (N-6).
-    pub fn status_request(&self, cx: &StepContext<'_>) -> StatusRequest {
+    pub(crate) fn status_request(&self, cx: &StepContext<'_>) -> StatusRequest {
         let is_wanted = |index: &ValidatorIndex| self.sealing.wanted.iter().any(|(wanted, _)| wanted == index);
         let held = self.sealing.seals.keys().map(|(index, _)| *index).filter(|index| !is_wanted(index));
         StatusRequest {
@@ -322,14 +322,14 @@ impl Blocks {
     }
 
     /// Returns the seals that a peer lacks, as many as fit (N-6).
-    pub fn seals_for_peer(&self, held: &Bitmap, now: Time) -> Vec<Seal> {
+    pub(crate) fn seals_for_peer(&self, held: &Bitmap, now: Time) -> Vec<Seal> {
         let lacking = self.sealing.seals.iter().filter(|((index, _), _)| !held.contains(usize::from(*index)));
         let seals = rotated(lacking.map(|(_, seal)| seal).collect(), now);
         fitting(seals.into_iter(), STATUS_SEALS_BYTES_MAX).map(|seal| seal.as_ref().clone()).collect()
     }
 
     /// Returns the seals that a restart needs (D-4): ours and the persisted ones of others.
-    pub fn live_seals(&self) -> impl Iterator<Item = Record> {
+    pub(crate) fn live_seals(&self) -> impl Iterator<Item = Record> {
         let of_others = self.sealing.recorded.iter().filter_map(|id| self.sealing.seals.get(id));
         self.sealing.own.iter().chain(of_others).cloned().map(Record::Sealed)
     }

@@ -81,7 +81,7 @@ impl Blocks {
     }
 
     /// Returns a transaction that is in the pool, or that a proposal needs.
-    pub fn body_of(&self, txid: &Txid, payments: &Payments) -> Option<Arc<Transaction>> {
+    pub(crate) fn body_of(&self, txid: &Txid, payments: &Payments) -> Option<Arc<Transaction>> {
         payments.pool().get(txid).map(|entry| Arc::clone(&entry.transaction)).or_else(|| self.body(txid))
     }
 

@@ -8,7 +8,7 @@ use crate::validator::Height;
 
 impl Blocks {
     /// Handles a prevote or precommit whose signature is verified.
-    pub fn on_block_vote(&mut self, from: Option<PeerTag>, vote: BlockVote, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_block_vote(&mut self, from: Option<PeerTag>, vote: BlockVote, cx: &mut StepContext<'_>) {
         self.recognize_vote(&vote, cx);
         let state = &cx.chain.state;
         let height = cx.chain.next_height();
@@ -77,7 +77,7 @@ impl Blocks {
 
     /// Checks that our precommit in a decided block's commit is in the vote history (D-17). Unknown
     /// precommits are expected in blocks older than the current suspension.
-    pub fn recognize_commit(&self, block: &CommittedBlock, cx: &mut StepContext<'_>) {
+    pub(crate) fn recognize_commit(&self, block: &CommittedBlock, cx: &mut StepContext<'_>) {
         let commit = &block.commit;
         let epoch = cx.chain.state.epoch;
         let Some((own, voter)) = cx.own_index().zip(cx.signer.public()) else { return };

@@ -10,8 +10,8 @@
 //!
 //! A policy must spare [`Origin::Restored`], or a restart would lose a payment that we voted for. It should
 //! also spare payments with a certificate, since a proposer can close the epoch only with those in its pool.
-//! `Refusal` is released and exhaustive, so it cannot gain a variant. `PoolFull` is the one that means "valid,
-//! but not taken now"; `Invalid` can penalize the peer that sent the transaction.
+//! Give it a variant of `Refusal` of its own, and a reason in the node's `query/error.rs`. Do not use `Invalid`,
+//! which can penalize the peer that sent the transaction.
 
 use super::Payments;
 use super::pool::{Entry, Size, Stage, Worth};
@@ -59,7 +59,12 @@ struct AdmissionPlan {
 
 impl Payments {
     /// Admits transactions from a local user or from gossip, and answers the sender.
-    pub fn on_transactions(&mut self, source: Source, bodies: Vec<Verified<Transaction>>, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_transactions(
+        &mut self,
+        source: Source,
+        bodies: Vec<Verified<Transaction>>,
+        cx: &mut StepContext<'_>,
+    ) {
         let origin = if matches!(source, Source::Gossip(..)) { Origin::Peer } else { Origin::User };
         if let Source::Gossip(_, tag) = source
             && !bodies.iter().all(|transaction| cx.chain.state.rules.can_decode(transaction))
@@ -92,7 +97,7 @@ impl Payments {
     }
 
     /// Answers whether a local user's transaction would be admitted.
-    pub fn on_test(&self, tag: ReplyTag, transaction: &Verified<Transaction>, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_test(&self, tag: ReplyTag, transaction: &Verified<Transaction>, cx: &mut StepContext<'_>) {
         let validated = self.validate(transaction, Origin::User, cx).map(|plan| plan.admitted);
         cx.effect(Effect::Admission(tag, validated));
     }
@@ -265,7 +270,7 @@ impl Payments {
         }
     }
 
-    pub fn expire_orphans(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn expire_orphans(&mut self, cx: &mut StepContext<'_>) {
         while let Some((txid, _)) = self.pool.oldest_orphan().filter(|(_, at)| *at <= cx.now) {
             self.pool.take_orphan(&txid);
             cx.status(txid, Status::Rejected(RejectReason::Expired));

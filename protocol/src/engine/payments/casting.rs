@@ -87,7 +87,7 @@ impl VoteQueue {
 
 impl Payments {
     /// Records the body of a payment after those of its ancestors, so a restart can admit it.
-    pub fn record_body(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
+    pub(crate) fn record_body(&mut self, txid: &Txid, cx: &mut StepContext<'_>) {
         if self.pool.get(txid).is_none_or(|entry| entry.recorded) {
             return;
         }
@@ -168,7 +168,7 @@ impl Payments {
     }
 
     /// Queues all missing Commit votes. A finality certificate alone does not justify one (F-4).
-    pub fn queue_commits(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn queue_commits(&mut self, cx: &mut StepContext<'_>) {
         let queued: BTreeSet<Txid> = self.outgoing.commit.txids.iter().copied().collect();
         for txid in self.pool.select(|txid, _| !queued.contains(txid) && self.is_certified(txid, Phase::Prepare)) {
             self.queue_commit(&txid, cx);
@@ -195,7 +195,7 @@ impl Payments {
     }
 
     /// Signs and sends the queued votes once those of either phase are due (F-6).
-    pub fn flush_votes(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn flush_votes(&mut self, cx: &mut StepContext<'_>) {
         if !cx.may_vote() {
             // Votes that were queued before our seal or a suspension must not leave after it (E-4, D-15).
             return self.outgoing.clear();
@@ -221,13 +221,13 @@ impl Payments {
     }
 
     /// Returns the payments that our seal lists (E-4).
-    pub fn seal_list(&self) -> Vec<Txid> {
+    pub(crate) fn seal_list(&self) -> Vec<Txid> {
         self.pool.listed().into_iter().skip(usize::from(is_broken(Mutation::SealOmitsCommit))).collect()
     }
 
     /// Returns whether a block may have an uncertified transaction: no conflicting payment that
     /// could still enter a block has our Commit vote or a certificate (B-11).
-    pub fn may_settle_by_block(&self, transaction: &Transaction) -> bool {
+    pub(crate) fn may_settle_by_block(&self, transaction: &Transaction) -> bool {
         // A Commit vote whose payment has already lost a coin to a block no longer counts: that payment can never be
         // final, and must not block its other coins.
         let is_opposed = self.pool.committed_conflicts(transaction).any(|other| self.pool.is_listed(&other))

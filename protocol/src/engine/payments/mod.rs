@@ -117,7 +117,7 @@ impl Payments {
     }
 
     /// Returns whether a certificate or a body has arrived since the last call.
-    pub const fn take_new_data(&mut self) -> bool {
+    pub(crate) const fn take_new_data(&mut self) -> bool {
         core::mem::replace(&mut self.has_new_data, false)
     }
 
@@ -142,11 +142,11 @@ impl Payments {
 
     /// Returns whether a payment has a certificate of either phase. A finality certificate proves
     /// that honest validators hold a prepare certificate (F-4).
-    pub fn has_certificate(&self, txid: &Txid) -> bool {
+    pub(crate) fn has_certificate(&self, txid: &Txid) -> bool {
         self.is_certified(txid, Phase::Prepare) || self.is_certified(txid, Phase::Commit)
     }
 
-    pub fn prepared_weight(&self, txid: &Txid) -> Weight {
+    pub(crate) fn prepared_weight(&self, txid: &Txid) -> Weight {
         self.pool.tally(txid).map_or(Weight(0), |tally| tally.weight(Phase::Prepare))
     }
 
@@ -164,7 +164,7 @@ impl Payments {
     }
 
     /// Returns the batches with votes for `txids`, at a bounded cost even if txids repeat.
-    pub fn batches_for_peer(&self, txids: &[Txid]) -> Vec<Arc<VoteBatch>> {
+    pub(crate) fn batches_for_peer(&self, txids: &[Txid]) -> Vec<Arc<VoteBatch>> {
         self.batches_of(txids.iter(), VOTES_VISITED_MAX)
     }
 
@@ -176,7 +176,7 @@ impl Payments {
     }
 
     /// Keeps the votes for payments whose certificates a proposal needs, until the next block.
-    pub fn need_certificates(&mut self, txids: &[Txid]) {
+    pub(crate) fn need_certificates(&mut self, txids: &[Txid]) {
         self.pool.need(txids);
     }
 }

@@ -106,13 +106,13 @@ impl Payments {
     }
 
     /// Schedules all open payments, since the reason not to vote for them may be gone.
-    pub fn reconsider_open(&mut self, now: Time) {
+    pub(crate) fn reconsider_open(&mut self, now: Time) {
         let open = self.pool.select(|_, entry| entry.stage == Stage::Open);
         open.into_iter().for_each(|txid| self.pool.schedule(txid, now));
     }
 
     /// Closes expired polls, then votes for each due payment (F-1) or polls about it (S-12).
-    pub fn run_polls(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn run_polls(&mut self, cx: &mut StepContext<'_>) {
         let now = cx.now;
         while let Some(at) = self.polls.running.iter().position(|poll| poll.deadline <= now) {
             self.close_poll(at, cx);
@@ -159,7 +159,7 @@ impl Payments {
     }
 
     /// Answers a query, and requests the unknown payments in it from the sender (S-10).
-    pub fn answer_query(&self, peer: PeerTag, query: &Query, cx: &mut StepContext<'_>) -> Answer {
+    pub(crate) fn answer_query(&self, peer: PeerTag, query: &Query, cx: &mut StepContext<'_>) -> Answer {
         let opinions: Vec<_> = query.txids.iter().take(QUERY_TXIDS_MAX).map(|txid| self.opinion(txid, cx)).collect();
         for (txid, opinion) in query.txids.iter().zip(&opinions) {
             if *opinion == Opinion::Unknown && !self.pool.contains(txid) {
@@ -184,7 +184,12 @@ impl Payments {
     }
 
     /// Processes the answer to a poll's request, or `None` if the request failed.
-    pub fn on_poll_answer(&mut self, request: RequestId, answer: Option<(PeerTag, Answer)>, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_poll_answer(
+        &mut self,
+        request: RequestId,
+        answer: Option<(PeerTag, Answer)>,
+        cx: &mut StepContext<'_>,
+    ) {
         let asked = |(at, poll): (usize, &mut Poll)| Some((at, poll.waiting.remove(&request)?, poll.ballots.len()));
         let Some((at, votes, expected)) = self.polls.running.iter_mut().enumerate().find_map(asked) else { return };
         if let Some((peer, Answer { opinions })) = answer {

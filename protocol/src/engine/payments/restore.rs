@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 impl Payments {
     /// Replays a body. Returns `false` if a block has it or only a proposal needs it.
-    pub fn restore_transaction(&mut self, transaction: &Transaction, cx: &mut StepContext<'_>) -> bool {
+    pub(crate) fn restore_transaction(&mut self, transaction: &Transaction, cx: &mut StepContext<'_>) -> bool {
         // A payment that was voted for in two epochs is recorded twice, and refused as known.
         let _ = self.admit(Verified::assume_verified(transaction.clone()), Origin::Restored, cx);
         self.pool.edit(&transaction.txid(), |entry| entry.recorded = true).is_some()
@@ -108,8 +108,12 @@ impl Payments {
         let payments = pool.commits();
         let promises = pool.promises();
         let txids: Vec<Txid> = pool.forgone().into_iter().chain(self.batches.settled.iter().copied()).collect();
-        records.extend((!locks.is_empty()).then_some(Record::Locked { epoch, locks }));
-        records.extend((!txids.is_empty()).then_some(Record::Forgone { epoch, txids }));
+        if !locks.is_empty() {
+            records.push(Record::Locked { epoch, locks });
+        }
+        if !txids.is_empty() {
+            records.push(Record::Forgone { epoch, txids });
+        }
         // Our votes are kept even without a body (D-13), because a seal lists them (E-4).
         let mut live: BTreeSet<Txid> = own.into_iter().flat_map(|own| pool.voted_by(own)).collect();
         for (txid, entry) in pool.in_order() {
@@ -120,8 +124,12 @@ impl Payments {
         }
         live.extend(pool.listed());
         records.extend(self.batches_of(live.iter(), usize::MAX).into_iter().map(Record::Votes));
-        records.extend((!payments.is_empty()).then_some(Record::Committing { epoch, payments }));
-        records.extend((!promises.is_empty()).then_some(Record::Promised(next_height, promises)));
+        if !payments.is_empty() {
+            records.push(Record::Committing { epoch, payments });
+        }
+        if !promises.is_empty() {
+            records.push(Record::Promised(next_height, promises));
+        }
         records
     }
 }

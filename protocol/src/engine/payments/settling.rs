@@ -14,7 +14,7 @@ use core::mem::take;
 
 impl Payments {
     /// Settles the transactions of the block that has just become the tip.
-    pub fn on_block(&mut self, transactions: &[Transaction], cx: &mut StepContext<'_>) {
+    pub(crate) fn on_block(&mut self, transactions: &[Transaction], cx: &mut StepContext<'_>) {
         cx.turn.reserve_effects(transactions.len());
         for part in transactions.chunks(PREFETCHED_MAX) {
             self.pool.prefetch_claims(part.iter().map(Transaction::txid));

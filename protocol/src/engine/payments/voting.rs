@@ -56,7 +56,7 @@ impl Batches {
         ]
     }
 
-    pub fn note_settled(&mut self, txid: Txid) {
+    pub(crate) fn note_settled(&mut self, txid: Txid) {
         if self.settled.len() >= SETTLED_VOTES_MAX {
             self.settled.pop_front();
         }
@@ -88,7 +88,7 @@ impl Batches {
 
 impl Payments {
     /// Processes a batch whose signature was verified.
-    pub fn on_vote_batch(&mut self, peer: Option<PeerTag>, batch: Arc<VoteBatch>, cx: &mut StepContext<'_>) {
+    pub(crate) fn on_vote_batch(&mut self, peer: Option<PeerTag>, batch: Arc<VoteBatch>, cx: &mut StepContext<'_>) {
         if !batch.has_valid_form() {
             return peer.into_iter().for_each(|peer| cx.effect(Effect::Penalty(peer, Offence::InvalidVote)));
         }
@@ -231,7 +231,7 @@ impl Payments {
     }
 
     /// Returns as many of a validator's unsettled batches as fit a status, newest first (N-6).
-    pub fn newest_of(&self, voter: ValidatorIndex) -> Vec<Arc<VoteBatch>> {
+    pub(crate) fn newest_of(&self, voter: ValidatorIndex) -> Vec<Arc<VoteBatch>> {
         let alive = self.batches.newest.get(&voter).into_iter().flatten().rev().filter_map(Weak::upgrade);
         fitting(alive, STATUS_BATCHES_BYTES_MAX).collect()
     }
@@ -256,7 +256,7 @@ impl Payments {
     }
 
     /// Requests the votes for payments that have not become final in time (F-6).
-    pub fn request_lost_votes(&mut self, cx: &mut StepContext<'_>) {
+    pub(crate) fn request_lost_votes(&mut self, cx: &mut StepContext<'_>) {
         if cx.peers.votes_awaited_until().is_some_and(|until| until > cx.now) {
             return;
         }

@@ -115,19 +115,19 @@ impl Bodies {
 impl Peers {
     /// Schedules a request at `at` for a transaction that a validator voted for, trying `from`
     /// first.
-    pub fn want_voted(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
+    pub(crate) fn want_voted(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
         self.bodies.want(txid, Want::new(from, at, BODY_TRIES_MAX), WANTED_MAX);
     }
 
     /// Schedules a request for a transaction's parent. Any peer can invent parents, so this
     /// requires half the capacity to be free.
-    pub fn want_parent(&mut self, txid: Txid, at: Time) {
+    pub(crate) fn want_parent(&mut self, txid: Txid, at: Time) {
         self.bodies.want(txid, Want::new(None, at, BODY_TRIES_MAX), WANTED_MAX / 2);
     }
 
     /// Schedules a single request to `from`, the only peer to mention the transaction, if half the
     /// capacity is free.
-    pub fn want_once(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
+    pub(crate) fn want_once(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
         if !self.bodies.wanted.contains_key(&txid) {
             self.bodies.want(txid, Want::new(from, at, 1), WANTED_MAX / 2);
         }
@@ -135,12 +135,12 @@ impl Peers {
 
     /// Schedules a request for a transaction that a block needs. It ignores the capacity, since
     /// proposals and seals are already bounded (R-15, E-4).
-    pub fn want_for_block(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
+    pub(crate) fn want_for_block(&mut self, txid: Txid, from: Option<PeerTag>, at: Time) {
         self.bodies.want(txid, Want { for_block: true, ..Want::new(from, at, BODY_TRIES_MAX) }, usize::MAX);
     }
 
     /// Cancels requests for a transaction that has arrived or is in a block.
-    pub fn no_longer_wanted(&mut self, txid: &Txid) {
+    pub(crate) fn no_longer_wanted(&mut self, txid: &Txid) {
         if let Some(want) = self.bodies.wanted.remove(txid) {
             self.bodies.due.remove(&(want.at, *txid));
         }
@@ -149,7 +149,7 @@ impl Peers {
 
 impl StepContext<'_> {
     /// Sends the transaction requests that are due.
-    pub fn request_bodies(&mut self) {
+    pub(crate) fn request_bodies(&mut self) {
         for (from, mut txids) in self.peers.bodies.take_due(self.now) {
             // Any peer can replay old votes, so skip committed transactions.
             txids.retain(|txid| {

@@ -220,19 +220,19 @@ impl Peers {
     }
 
     /// Removes and returns the blocks of one response, starting at `next`, if they have arrived.
-    pub fn take_given_blocks(&mut self, next: Height) -> Option<GivenBlocks> {
+    pub(crate) fn take_given_blocks(&mut self, next: Height) -> Option<GivenBlocks> {
         self.catch_up.early.take(next)
     }
 
     /// Returns whether blocks are being fetched.
-    pub fn is_catching_up(&self) -> bool {
+    pub(crate) fn is_catching_up(&self) -> bool {
         self.catch_up.requests().next().is_some()
     }
 }
 
 impl StepContext<'_> {
     /// Asks peers for blocks that this node lacks.
-    pub fn run_catch_up(&mut self) {
+    pub(crate) fn run_catch_up(&mut self) {
         if let Some((_, peer, height)) = self.peers.catch_up.hint.take_if(|(at, ..)| *at <= self.now) {
             self.behind(height, peer);
         }
@@ -256,7 +256,7 @@ impl StepContext<'_> {
     }
 
     /// Asks any peer for the block after the tip.
-    pub fn request_next_block(&mut self) {
+    pub(crate) fn request_next_block(&mut self) {
         let request = BlocksRequest { from: self.chain.next_height(), count: 1 };
         self.request(Purpose::Blocks(request), Destination::Any, Request::Blocks(request));
     }
@@ -276,7 +276,7 @@ impl StepContext<'_> {
     }
 
     /// Asks a peer for the block at a height that this node has decided differently (T-4).
-    pub fn request_proof(&mut self, height: Height, peer: PeerTag) {
+    pub(crate) fn request_proof(&mut self, height: Height, peer: PeerTag) {
         let source = self.peers.catch_up.source(peer);
         if source.asked.is_empty() && source.rests_until <= self.now {
             self.request_blocks(peer, BlocksRequest { from: height, count: 1 });
@@ -290,7 +290,7 @@ impl StepContext<'_> {
     }
 
     /// Handles a blocks response, buffering the blocks until they are applied.
-    pub fn on_given_blocks(
+    pub(crate) fn on_given_blocks(
         &mut self,
         id: RequestId,
         peer: PeerTag,
@@ -319,7 +319,7 @@ impl StepContext<'_> {
     }
 
     /// Records that a block request returned nothing.
-    pub fn on_no_blocks(&mut self, id: RequestId) {
+    pub(crate) fn on_no_blocks(&mut self, id: RequestId) {
         if let Some((source, asked)) = self.peers.catch_up.end_request(id) {
             source.note_failure(&asked, self.now);
         }
@@ -339,7 +339,7 @@ impl StepContext<'_> {
     }
 
     /// Backs off from a peer that sent invalid blocks, and drops its other buffered blocks.
-    pub fn on_wrong_blocks(&mut self, peer: PeerTag, asked_at: Time) {
+    pub(crate) fn on_wrong_blocks(&mut self, peer: PeerTag, asked_at: Time) {
         self.effect(Effect::Penalty(peer, Offence::InvalidBlock));
         self.peers.catch_up.source(peer).rest(asked_at, self.now);
         self.peers.catch_up.early.retain(|given| given.peer != peer);

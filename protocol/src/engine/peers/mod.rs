@@ -103,7 +103,7 @@ impl Peers {
     }
 
     /// Returns the id of the next request. Ids rise.
-    pub const fn next_id(&self) -> RequestId {
+    pub(crate) const fn next_id(&self) -> RequestId {
         RequestId(self.next)
     }
 
@@ -122,7 +122,7 @@ impl Peers {
     }
 
     /// Returns the time at which the outstanding request for votes may be retried, if there is one.
-    pub fn votes_awaited_until(&self) -> Option<Time> {
+    pub(crate) fn votes_awaited_until(&self) -> Option<Time> {
         self.votes_asked_at.map(|at| at.plus_ms(VOTES_RETRY_MS))
     }
 
@@ -137,7 +137,7 @@ impl Peers {
     }
 
     /// Returns the time at which the next request for blocks is due.
-    pub fn blocks_deadline(&self, next: Height) -> Option<Time> {
+    pub(crate) fn blocks_deadline(&self, next: Height) -> Option<Time> {
         self.catch_up.deadline(next)
     }
 }
@@ -159,7 +159,7 @@ impl StepContext<'_> {
     }
 
     /// Asks the node of the validator `holder` for the signatures of `voter` that it has (N-6).
-    pub fn request_signatures(&mut self, purpose: Purpose, holder: PublicKey, voter: PublicKey) {
+    pub(crate) fn request_signatures(&mut self, purpose: Purpose, holder: PublicKey, voter: PublicKey) {
         let request = StatusRequest {
             tip: self.chain.state.height,
             round: Round(0),
@@ -171,7 +171,7 @@ impl StepContext<'_> {
     }
 
     /// Asks for votes about transactions (F-6).
-    pub fn request_certificates(&mut self, txids: Vec<Txid>, to: Destination) {
+    pub(crate) fn request_certificates(&mut self, txids: Vec<Txid>, to: Destination) {
         self.peers.votes_asked_at = Some(self.now);
         self.request(Purpose::Certificates, to, Request::Certificates(txids));
     }

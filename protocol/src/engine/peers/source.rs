@@ -55,7 +55,7 @@ impl Source {
     }
 
     /// Returns the number of blocks for the next request.
-    pub fn request_blocks(&self) -> u64 {
+    pub(crate) fn request_blocks(&self) -> u64 {
         self.window.request_items().unwrap_or(self.first_blocks).min(REQUEST_BLOCKS_MAX as u64)
     }
 

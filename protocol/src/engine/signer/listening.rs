@@ -37,14 +37,14 @@ impl StepContext<'_> {
 
     /// Ends the listening if a quorum has decided the next block without us. Had that quorum been restored, the same
     /// block would disable it (D-17).
-    pub fn note_deciders(&mut self, commit: &Commit) {
+    pub(crate) fn note_deciders(&mut self, commit: &Commit) {
         if self.is_listening() && commit.signatures.iter().all(|entry| Some(entry.validator) != self.own_index()) {
             self.signer.listens_until = Time(0);
         }
     }
 
     /// Asks a peer for its block at `tip`. It may have pruned the next one, or this node may wait for a snapshot.
-    pub fn request_last_block(&mut self, peer: PeerTag, tip: Height) {
+    pub(crate) fn request_last_block(&mut self, peer: PeerTag, tip: Height) {
         let purpose = Purpose::LastBlock(peer);
         if self.is_listening() && tip > self.chain.next_height() && self.peers.unanswered(&purpose) == 0 {
             self.request(purpose, Destination::Peer(peer), Request::Blocks(BlocksRequest { from: tip, count: 1 }));
@@ -52,7 +52,7 @@ impl StepContext<'_> {
     }
 
     /// Disables signing if a block beyond the next one has a precommit of our key. Nothing else in it is believed.
-    pub fn on_last_block(&mut self, block: &CommittedBlock) {
+    pub(crate) fn on_last_block(&mut self, block: &CommittedBlock) {
         let Some(voter) = self.signer.public else { return };
         let epoch = block.block.header.epoch;
         // That epoch's validators may be unknown, so any place in a commit may be ours.

@@ -100,12 +100,12 @@ impl Signer {
     }
 
     /// Takes the vote history that is set aside, if a chain of `height` has reached its tip.
-    pub fn take_awaited(&mut self, height: Height) -> Option<AwaitedHistory> {
+    pub(crate) fn take_awaited(&mut self, height: Height) -> Option<AwaitedHistory> {
         self.awaited.take_if(|history| history.tip <= height)
     }
 
     /// Records that we sealed the epoch, which ends our Prepare and Commit votes in it (E-4).
-    pub const fn note_seal(&mut self) {
+    pub(crate) const fn note_seal(&mut self) {
         self.has_sealed = true;
     }
 
@@ -118,12 +118,12 @@ impl Signer {
 
 impl StepContext<'_> {
     /// Returns this node's position among the validators, if it is one.
-    pub fn own_index(&self) -> Option<ValidatorIndex> {
+    pub(crate) fn own_index(&self) -> Option<ValidatorIndex> {
         self.chain.validators().index_of(self.signer.public.as_ref()?)
     }
 
     /// Returns this node's position among the validators, if it may sign (D-15, D-16, D-18).
-    pub fn signing_index(&self) -> Option<ValidatorIndex> {
+    pub(crate) fn signing_index(&self) -> Option<ValidatorIndex> {
         let is_enabled = self.signer.suspension.is_none() && self.signer.recovery.is_none();
         if is_enabled && self.signer.awaited.is_none() && !self.chain.is_holding() { self.own_index() } else { None }
     }
@@ -135,7 +135,7 @@ impl StepContext<'_> {
     }
 
     /// Returns whether this node may cast Prepare and Commit votes now.
-    pub fn may_vote(&self) -> bool {
+    pub(crate) fn may_vote(&self) -> bool {
         (!self.is_sealing() || is_broken(Mutation::VoteAfterSeal)) && self.signing_index().is_some()
     }
 
@@ -145,7 +145,7 @@ impl StepContext<'_> {
     }
 
     /// Votes for payments (F-2).
-    pub fn vote_for_payments(&mut self, votes: Vec<(Phase, Txid)>) -> Option<Arc<VoteBatch>> {
+    pub(crate) fn vote_for_payments(&mut self, votes: Vec<(Phase, Txid)>) -> Option<Arc<VoteBatch>> {
         if !self.may_vote() {
             return None;
         }
@@ -157,7 +157,7 @@ impl StepContext<'_> {
     }
 
     /// Votes for a block or nil. `locks` are the agreement's locks after the vote.
-    pub fn vote_for_block(
+    pub(crate) fn vote_for_block(
         &mut self,
         (height, round, phase): (Height, Round, BlockPhase),
         block: Option<BlockHash>,

@@ -50,7 +50,7 @@ impl Signer {
     }
 
     /// Clears the seal and the recovery responses (D-18) of the epoch that ended.
-    pub fn end_epoch(&mut self) {
+    pub(crate) fn end_epoch(&mut self) {
         self.has_sealed = false;
         if let Some(recovery) = &mut self.recovery {
             recovery.answered.clear();
@@ -60,7 +60,7 @@ impl Signer {
     }
 
     /// Schedules another request to a validator whose answer failed or did not count.
-    pub fn ask_again(&mut self, validator: PublicKey, now: Time) {
+    pub(crate) fn ask_again(&mut self, validator: PublicKey, now: Time) {
         if let Some(recovery) = &mut self.recovery {
             recovery.not_before.insert(validator, now.plus_ms(RECOVERY_AGAIN_MS));
         }
@@ -77,7 +77,7 @@ impl Signer {
 
 impl StepContext<'_> {
     /// Asks the remaining validators. Returns whether the recovery has ended, which enables signing.
-    pub fn run_recovery(&mut self) -> bool {
+    pub(crate) fn run_recovery(&mut self) -> bool {
         let Some(next_at) = self.signer.deadline() else { return false };
         let validators = self.chain.validators();
         // Waiting for all validators would let one that is offline keep us from signing. A quorum includes a holder
@@ -114,7 +114,7 @@ impl StepContext<'_> {
 
     /// Records a validator's response. It counts only if `epoch` is the current epoch and `tip` is
     /// not above ours.
-    pub fn on_heard(&mut self, validator: PublicKey, epoch: Epoch, tip: Height) {
+    pub(crate) fn on_heard(&mut self, validator: PublicKey, epoch: Epoch, tip: Height) {
         // A validator in another epoch, or further ahead, may already have dropped the signatures that we ask for.
         let counts = epoch == self.chain.state.epoch && tip <= self.chain.state.height;
         match &mut self.signer.recovery {

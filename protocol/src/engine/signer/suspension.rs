@@ -9,7 +9,7 @@ use crate::codec::{Decode, Encode};
 use crate::engine::Record;
 use crate::engine::api::{Effect, Event};
 use crate::engine::context::StepContext;
-use crate::mutation::AddedMutation;
+use crate::mutation::{Mutation, is_broken};
 use crate::validator::{Epoch, ValidatorIndex, ValidatorSet, Weight};
 
 /// Smallest extension of a suspension worth recording, in milliseconds. Without it, a key used on
@@ -84,12 +84,12 @@ pub enum Signing {
 pub fn has_unrecorded_precommit(commit: &Commit, own: ValidatorIndex, records: &[Record]) -> bool {
     let Some(entry) = commit.signatures.iter().find(|entry| entry.validator == own) else { return false };
     let is_it = |record: &Record| matches!(record, Record::BlockVote(vote, _) if vote.signature == entry.signature);
-    !records.iter().any(is_it) && !AddedMutation::StaleHistoryAccepted.is_active()
+    !records.iter().any(is_it) && !is_broken(Mutation::StaleHistoryAccepted)
 }
 
 impl Signer {
     /// Returns whether signing is disabled (D-15).
-    pub const fn is_suspended(&self) -> bool {
+    pub(crate) const fn is_suspended(&self) -> bool {
         self.suspension.is_some()
     }
 
@@ -106,7 +106,7 @@ impl Signer {
     }
 
     /// Restores a suspension, or its end, from the journal.
-    pub fn restore_suspension(&mut self, suspension: Option<Suspension>) {
+    pub(crate) fn restore_suspension(&mut self, suspension: Option<Suspension>) {
         self.suspension = suspension;
     }
 
@@ -124,7 +124,7 @@ impl Signer {
 
     /// Returns whether a block dated `time_ms` predates the current suspension, so that the key may
     /// have signed it (D-15).
-    pub fn may_have_signed_at(&self, time_ms: u64) -> bool {
+    pub(crate) fn may_have_signed_at(&self, time_ms: u64) -> bool {
         self.suspension.is_some_and(|suspension| time_ms <= suspension.after_ms)
     }
 }
@@ -188,7 +188,7 @@ impl StepContext<'_> {
 
     /// Ends the suspension if the new epoch, and its start time `closed_ms`, are late
     /// enough (D-15).
-    pub fn resume_signing_if_due(&mut self, closed_ms: u64) {
+    pub(crate) fn resume_signing_if_due(&mut self, closed_ms: u64) {
         let epoch = self.chain.state.epoch;
         // The epoch alone is not enough: a node that is catching up passes the ends of old epochs, in which the key
         // may have signed.
@@ -200,7 +200,7 @@ impl StepContext<'_> {
     }
 
     /// Disables signing because the history lacks a message that our key signed in `epoch` (D-17).
-    pub fn on_unknown_signature(&mut self, epoch: Epoch) {
+    pub(crate) fn on_unknown_signature(&mut self, epoch: Epoch) {
         if !self.signer.expects(epoch) {
             self.suspend_signing(Cause::OwnSignature, epoch);
         }

@@ -57,7 +57,7 @@ def forty(lab: Lab) -> Verdict:
 
 @scenario_with_old
 def forty_mixed(lab: Lab) -> Verdict:
-    """The same, with every second node on the older release."""
+    """The same, with every second node on the last release."""
     return _forty(lab, mixed=True)
 
 

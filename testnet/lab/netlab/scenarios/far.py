@@ -105,7 +105,7 @@ def outrun(lab: Lab) -> Verdict:
 
 @benchmark
 def contested(lab: Lab) -> Verdict:
-    """Seven validators 50 ms apart settle double spends, with the older release and then with this one."""
+    """Seven validators 50 ms apart settle double spends, with the last release and then with this one."""
     nodes = lab.public(7, old=True)
     lab.internet.delay(50)
     lab.launch(nodes)
@@ -119,4 +119,4 @@ def contested(lab: Lab) -> Verdict:
         results.append(pay(lab, nodes, rate=6, seconds=40, double_spends=1.0))
     old, new = results
     good = new.good and new.settling_p50_ms <= 1.1 * old.settling_p50_ms
-    return Verdict(good, f"median {new.settling_p50_ms:.0f} ms, with the older release {old.settling_p50_ms:.0f} ms")
+    return Verdict(good, f"median {new.settling_p50_ms:.0f} ms, with the last release {old.settling_p50_ms:.0f} ms")

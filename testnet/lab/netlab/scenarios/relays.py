@@ -90,7 +90,7 @@ def relay_gone(lab: Lab) -> Verdict:
 
 @scenario_with_old
 def old_peers_relay(lab: Lab) -> Verdict:
-    """Two validators at home know only two of the older release, which pass their relay on. One restarts."""
+    """Two validators at home know only two of the last release, which pass their relay on. One restarts."""
     old = lab.public(2, old=True)
     relay = lab.node()
     homes = lab.at_home(2)

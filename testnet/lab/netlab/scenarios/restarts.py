@@ -1,4 +1,4 @@
-"""Faults combined with restarts, followers and nodes of an older release."""
+"""Faults combined with restarts, followers and nodes of the last release."""
 
 import time
 
@@ -36,7 +36,7 @@ def quic_kill(lab: Lab) -> Verdict:
 
 @scenario_with_old
 def old_peers_new_ip(lab: Lab) -> Verdict:
-    """A validator's home router gets a new address, and all its peers run the older release."""
+    """A validator's home router gets a new address, and all its peers run the last release."""
     peers = lab.public(3, old=True)
     (node,) = lab.at_home(1)
     lab.internet.delay(25)

@@ -259,7 +259,7 @@ fn byzantine_proposals(paying: &Paying, local: &Local) -> impl Iterator<Item = P
             let parts = BlockParts { parent_commit: None, transactions: &transactions, seals: &[], evidence: &[] };
             let time_ms = SETTING.start().plus_ms(BLOCK_INTERVAL_MS).millis();
             let params = &SETTING.genesis.params;
-            let (block, _) = build_block(&state, params, &ledger, time_ms, key.public(), parts).ok()?;
+            let (block, _) = build_block(&state, params, &ledger, time_ms, key.public(), parts, state.rules).ok()?;
             Some(Proposal::sign(round, None, compact(block), key, &SETTING.hash))
         });
     proposals.collect::<Vec<_>>().into_iter()

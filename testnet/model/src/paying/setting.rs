@@ -90,7 +90,7 @@ fn byzantine_in(Network { genesis, state, .. }: &Network) -> Option<usize> {
     let first = proposer(state.seed, 1, 0)?;
     let utxos: BTreeMap<_, _> = genesis.utxos().collect();
     let nothing = BlockParts { parent_commit: None, transactions: &[], seals: &[], evidence: &[] };
-    let (block, _) = build_block(state, &genesis.params, &utxos, 0, first, nothing).ok()?;
+    let (block, _) = build_block(state, &genesis.params, &utxos, 0, first, nothing, state.rules).ok()?;
     let honest = [Some(first), proposer(state.seed, 2, 0), proposer(block.header.hash(), 3, 0)];
     let byzantine = proposer(state.seed, 1, 1).filter(|key| !honest.contains(&Some(*key)))?;
     state.validators.index_of(&byzantine).map(usize::from)

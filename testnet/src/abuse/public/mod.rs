@@ -25,7 +25,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_node::open_files;
+use timecoin_node::platform::allow_many_files;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
@@ -49,7 +49,7 @@ const PROBES_PER_SECOND: u32 = 4;
 /// # Errors
 /// A node exits, or does not answer between the floods. Violations are in the report instead.
 pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, Failure> {
-    open_files::allow_many();
+    allow_many_files();
     let directory = cluster.directory.join("public");
     let mut nodes =
         Cluster::start(&ClusterOptions { settings: vec![PUBLIC.to_owned()], directory, ..cluster.clone() }).await?;
@@ -66,7 +66,7 @@ pub async fn run(cluster: &ClusterOptions, options: &Options) -> Result<Report, 
 
 async fn flood_in_turn(endpoints: &Endpoints, address: SocketAddr, options: &Options) -> Result<Vec<Row>, Failure> {
     let connections = Connections::open(endpoints).await?;
-    Box::pin(load::run(&connections, endpoints, &FILLING, SETTLE)).await?;
+    Box::pin(load::run(&connections, endpoints, &FILLING, load::RunOptions::new(SETTLE))).await?;
     let busy = account_keys(FILLING.seed, 1)
         .iter()
         .map(|key| address_text(&Owner::from(&key.public()), NetworkKind::Devnet))
@@ -112,7 +112,7 @@ impl Site<'_> {
         let private = self.endpoints.sockets().next().unwrap_or_default();
         let public = format!("ws://{}", self.endpoint.address);
         let ((), operator, wallet) = tokio::join!(
-            run.send(),
+            run.send(None),
             probe((0..probes).map(|_| operate(private)), duration),
             probe(payments.into_iter().map(|payment| pay(&public, payment)), duration),
         );

@@ -184,7 +184,9 @@ impl Sets {
             let new = moved.min(bond.units);
             self.figures.steps_up += u64::from(new > old);
             self.figures.steps_down += u64::from(moved < old);
-            set.extend((new > SEAT).then_some((*key, new)));
+            if new > SEAT {
+                set.insert(*key, new);
+            }
         }
         let bond_min = cut(&mut set, &bonded);
         if set.is_empty() {

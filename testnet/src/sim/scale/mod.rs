@@ -30,7 +30,7 @@ use timecoin_protocol::ledger::{GenesisError, Unavailable};
 use timecoin_protocol::validator::Height;
 
 /// Validator counts of a series, about half a power of ten apart.
-pub const SERIES: [usize; 6] = [4, 10, 32, 100, 316, 1_000];
+pub(crate) const SERIES: [usize; 6] = [4, 10, 32, 100, 316, 1_000];
 
 /// The parameters of a run.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
@@ -58,7 +58,7 @@ impl Shape {
 
     /// Returns the number of Byzantine validators: the share, rounded down.
     #[must_use]
-    pub fn byzantine_count(&self) -> usize {
+    pub(crate) fn byzantine_count(&self) -> usize {
         // The share is between 0 and 1/3, the product below 1,024.
         (self.byzantine * self.validators as f64 + 1e-9) as usize
     }

@@ -32,7 +32,7 @@ async fn long_a_first_start_a_renewal_a_restart_a_new_follower_and_load_page_no_
         seed: 3,
     };
     let (doors, endpoints) = (Arc::clone(&site.cluster.doors), site.cluster.endpoints().await);
-    let traffic = Traffic::start(doors, &endpoints, &shape).await.unwrap();
+    let traffic = Traffic::start(doors, &endpoints, &shape, 0).await.unwrap();
     site.until("max(timecoin_transactions_committed_total) > 600", 2 * WAIT_TIMEOUT).await;
     site.cluster.close("node-2");
     site.compose("restart node-2");

@@ -10,6 +10,12 @@ const REWARDS: &str = "4809f828408277fe96fda30001fcfdb8406f0ba119e6a668eb6ec2dc8
 const BONDED: &str = "3d122c724cb38b56a10a6985d0cdead4b0a940417e2441e812eb1c3902ff6e93";
 /// A payment of the first epoch, whose outputs are spent.
 const SPENT: &str = "dd805b3918ec72ac4562bfa135e67feae35f5e028fe03e2dfbe54facf2ae2222";
+/// The bytes of that payment.
+const SPENT_HEX: &str = "\
+    017bc17e907cc4301bd1344e9199cdf7e716d60f38409b4dc1c4893b2377a1a91304fd00407a10f35a000002fd00d0ed902e0000000025\
+    7a9178611f412f7767c698d29468c30e929358fd08458c7fc45a000000bd8c4b0e4508d641d62751915165e2322c18ed8a056669727374\
+    01ae54f628829e5199a58b13a19fbb7044e384484a0198b70a49b5010dfbd414950148c21b96c8ec2f60fdd230560f13a3e48a24f43031\
+    7715bc5fb6ea938edd6ef67bbb4e1162b611ebc6f794b9ffba66f7d25c040e8f11c3e9498ab46a737a5e0b";
 /// The payout address of the first validator.
 const PAYOUT: &str = "dtime1qql33hlek2t5hk0ne0veun37xdkufcuetge3tarw";
 /// An address without payments.
@@ -100,4 +106,20 @@ pub fn node(script: &mut Script) {
     script.each("rpc.discover", [json!([]), json!([1])]);
     script.vary("estimatefee", &[("bytes", json!(5_000))]);
     script.each("estimatefee", [0, 1, 16_384, 16_385].map(|bytes| json!([bytes])));
+}
+
+/// Calls the methods that spare a wallet requests and bytes.
+pub fn wallets(script: &mut Script) {
+    let both = [PAYER, SHOP];
+    script.each("sendandwait", [json!([SPENT_HEX])]);
+    script.each("getheaderpath", [json!([0, 43]), json!([20, 40]), json!([0, 44]), json!([])]);
+    for method in ["getbalances", "sumbalances"] {
+        script.each(method, [json!([both]), json!([SHOP]), json!([[]]), json!(["x"])]);
+    }
+    script.each("selectcoins", [json!([both, 1]), json!([PAYER, "100000000"]), json!([SHOP, u64::MAX]), json!([SHOP])]);
+    script.each("getactivity", [json!([1]), json!([25, 1]), json!([44]), json!([])]);
+    script.each("getslashedstake", [json!([])]);
+    script.each("getwalletpage", [json!([])]);
+    script.each("getaddresshistory", [json!([SHOP, 10, null, null, true, true, 5])]);
+    script.each("getreceipt", [json!([PAID, null, null, true])]);
 }

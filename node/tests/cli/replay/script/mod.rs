@@ -38,6 +38,7 @@ pub fn steps(phrase: &Phrase) -> Vec<Step> {
     chain::transactions(&mut script);
     chain::addresses(&mut script);
     chain::node(&mut script);
+    chain::wallets(&mut script);
     transport::envelopes(&mut script);
     transport::access(&mut script);
     transport::subscriptions(&mut script);
@@ -47,8 +48,20 @@ pub fn steps(phrase: &Phrase) -> Vec<Step> {
     pool::paying(&mut script, &payments);
     script.vary("setnetworkactive", &[("state", json!(true))]);
     script.each("setnetworkactive", [json!([false])]);
+    operate(&mut script);
     script.each("stop", [json!([])]);
     script.0
+}
+
+/// Calls the operator's methods, for a peer that does not exist. The network is off, so nothing is dialled.
+fn operate(script: &mut Script) {
+    const PEER: &str = "12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN";
+    script.each("addpeer", [json!([format!("/ip4/127.0.0.1/tcp/26510/p2p/{PEER}")]), json!(["x"])]);
+    for method in ["droppeer", "banpeer", "unbanpeer"] {
+        script.each(method, [json!([PEER]), json!(["x"])]);
+    }
+    script.each("listbanned", [json!([])]);
+    script.each("setloglevel", [json!(["warn"]), json!(["info"]), json!([])]);
 }
 
 fn call(method: &str, params: &Value) -> String {

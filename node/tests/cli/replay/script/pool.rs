@@ -141,6 +141,7 @@ pub fn paying(script: &mut Script, payments: &Payments) {
     script.each("sendrawtransaction", [json!([conflict.hex])]);
     script.0.push(Step::Listen);
     read_pool(script, &[first, &child, &conflict]);
+    script.each("sendandwait", [json!([first.hex, 1]), json!(["00"]), json!([])]);
 }
 
 fn read_pool(script: &mut Script, pool: &[&Signed]) {

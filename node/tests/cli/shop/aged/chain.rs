@@ -18,7 +18,7 @@ use timecoin_protocol::finality::Seal;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::ledger::{BlockParts, build_block_with_rules};
+use timecoin_protocol::ledger::{BlockParts, build_block};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
 use timecoin_protocol::trust::Checkpoint;
@@ -154,7 +154,7 @@ impl Writer<'_> {
             let parts = BlockParts { parent_commit: last_commit.clone(), transactions, seals: &seals, evidence: &[] };
             let rules = state.rules.next().filter(|next| *next <= self.rules).unwrap_or(state.rules);
             let (block, delta) =
-                build_block_with_rules(state, &self.genesis.params, ledger, time_ms, proposer, parts, rules).unwrap();
+                build_block(state, &self.genesis.params, ledger, time_ms, proposer, parts, rules).unwrap();
             assert_eq!(block.transactions.len(), std::mem::take(&mut transactions).len());
             let (commit, fuller) = self.commits(&block.header);
             self.store.last_commit = Some(fuller);

@@ -21,7 +21,7 @@ impl Pool {
     }
 
     /// Returns another payment that an input of `transaction` is locked to.
-    pub fn locked_conflict(&self, transaction: &Transaction) -> Option<Txid> {
+    pub(crate) fn locked_conflict(&self, transaction: &Transaction) -> Option<Txid> {
         if is_broken(Mutation::VoteAgainstLock) { None } else { self.claimants(transaction, |coin| &coin.lock).next() }
     }
 
@@ -30,7 +30,7 @@ impl Pool {
     }
 
     /// Notes our Commit vote. `is_open` says that no block has spent any of `inputs`.
-    pub fn note_commit_vote(&mut self, txid: Txid, inputs: Vec<OutPoint>, is_open: bool) {
+    pub(crate) fn note_commit_vote(&mut self, txid: Txid, inputs: Vec<OutPoint>, is_open: bool) {
         self.allowances.claims += if self.contains(&txid) { 0 } else { inputs.len() };
         inputs.iter().for_each(|input| self.coins.update(input, |coin| coin.commit = Some(txid)));
         self.payments.update(&txid, |payment| {
@@ -40,7 +40,7 @@ impl Pool {
     }
 
     /// Returns the other spenders of the inputs of `transaction` that we voted Commit for.
-    pub fn committed_conflicts(&self, transaction: &Transaction) -> impl Iterator<Item = Txid> {
+    pub(crate) fn committed_conflicts(&self, transaction: &Transaction) -> impl Iterator<Item = Txid> {
         self.claimants(transaction, |coin| &coin.commit)
     }
 
@@ -53,7 +53,7 @@ impl Pool {
         self.payments.keys(|payment| payment.is_listed)
     }
 
-    pub const fn listed_len(&self) -> usize {
+    pub(crate) const fn listed_len(&self) -> usize {
         self.listed
     }
 
@@ -69,7 +69,7 @@ impl Pool {
     }
 
     /// Returns whether a Commit vote for `transaction` would break a promise.
-    pub fn breaks_promise(&self, transaction: &Transaction) -> bool {
+    pub(crate) fn breaks_promise(&self, transaction: &Transaction) -> bool {
         self.claimants(transaction, |coin| &coin.promised).next().is_some()
     }
 
@@ -110,7 +110,7 @@ impl Pool {
     }
 
     /// Ends the promises of a decided height, and its need for certificates.
-    pub fn end_height(&mut self) {
+    pub(crate) fn end_height(&mut self) {
         self.coins.update_all(|coin| coin.promised.clear());
         self.allowances.promises = 0;
         for txid in take(&mut self.early_votes.needed) {
@@ -119,7 +119,7 @@ impl Pool {
     }
 
     /// Ends all votes, locks and Commit claims, and clears the schedule (E-7).
-    pub fn end_epoch(&mut self) {
+    pub(crate) fn end_epoch(&mut self) {
         self.forget_votes();
         self.coins.update_all(|coin| (coin.lock, coin.commit) = (None, None));
         self.payments.update_all(|payment| {

@@ -147,7 +147,7 @@ impl Pool {
     }
 
     /// Returns whether all `parents` are final or in a block (F-8).
-    pub fn are_final(&self, parents: &BTreeSet<Txid>) -> bool {
+    pub(crate) fn are_final(&self, parents: &BTreeSet<Txid>) -> bool {
         parents.iter().filter_map(|parent| self.get(parent)).all(|parent| parent.stage == Stage::Final)
     }
 
@@ -162,12 +162,12 @@ impl Pool {
     }
 
     /// Returns the payments without votes or children, in order of eviction (P-5).
-    pub fn cheapest_first(&self) -> impl Iterator<Item = (Worth, Txid)> {
+    pub(crate) fn cheapest_first(&self) -> impl Iterator<Item = (Worth, Txid)> {
         self.totals.evictable.iter().map(|((worth, _), txid)| (*worth, *txid))
     }
 
     /// Returns the best-paying payment that waits for a cheaper vote, and its fee rate (P-6).
-    pub fn best_underpaid(&self) -> Option<(u64, Txid)> {
+    pub(crate) fn best_underpaid(&self) -> Option<(u64, Txid)> {
         self.totals.underpaid.last_key_value().map(|((rate_milli, _), txid)| (*rate_milli, *txid))
     }
 
@@ -222,7 +222,7 @@ impl Pool {
     }
 
     /// Returns a payment that is preferred over `txid` on one of its inputs (S-11).
-    pub fn preferred_conflict(&self, txid: &Txid) -> Option<Txid> {
+    pub(crate) fn preferred_conflict(&self, txid: &Txid) -> Option<Txid> {
         self.claimants(&self.get(txid)?.transaction, |coin| coin.spenders.first()).next()
     }
 
@@ -322,7 +322,7 @@ impl Pool {
     }
 
     /// Loads the payments that are due, as [`prefetch`] describes.
-    pub fn prefetch_due(&self, now: Time) {
+    pub(crate) fn prefetch_due(&self, now: Time) {
         self.prefetch_claims(self.due.iter().take_while(|(at, _)| *at <= now).map(|(_, txid)| *txid));
     }
 

@@ -87,7 +87,7 @@ impl Pool {
     }
 
     /// Returns the payments whose tallies have a vote of `voter`.
-    pub fn voted_by(&self, voter: ValidatorIndex) -> Vec<Txid> {
+    pub(crate) fn voted_by(&self, voter: ValidatorIndex) -> Vec<Txid> {
         self.payments.keys(|payment| payment.has_vote_of(voter))
     }
 
@@ -98,7 +98,7 @@ impl Pool {
     }
 
     /// Forgets early tallies beyond the bounds, except certificates that our seal would list.
-    pub fn trim_early_votes(&mut self) {
+    pub(crate) fn trim_early_votes(&mut self) {
         while (self.early_votes.queue.txids.len() > EARLY_TALLIES_MAX || self.early_votes.votes > EARLY_VOTES_MAX)
             && let Some(oldest) = self.early_votes.queue.oldest()
         {
@@ -109,7 +109,7 @@ impl Pool {
         }
     }
 
-    pub fn forget_votes(&mut self) {
+    pub(crate) fn forget_votes(&mut self) {
         self.payments.update_all(|payment| (payment.tally, payment.early_position) = (None, None));
         self.early_votes =
             EarlyVotes { needed: core::mem::take(&mut self.early_votes.needed), ..EarlyVotes::default() };
@@ -127,12 +127,12 @@ impl Pool {
         self.payments.update(&txid, |payment| self.early_votes.add(txid, payment));
     }
 
-    pub fn forgo(&mut self, txid: &Txid) {
+    pub(crate) fn forgo(&mut self, txid: &Txid) {
         let was_forgone = self.payments.update(txid, |payment| core::mem::replace(&mut payment.is_forgone, true));
         self.allowances.forgone += usize::from(!was_forgone);
     }
 
-    pub fn is_forgone(&self, txid: &Txid) -> bool {
+    pub(crate) fn is_forgone(&self, txid: &Txid) -> bool {
         self.payments.get(txid).is_some_and(|payment| payment.is_forgone)
     }
 
@@ -140,7 +140,7 @@ impl Pool {
         self.payments.keys(|payment| payment.is_forgone)
     }
 
-    pub fn note_loser(&mut self, txid: Txid, winner: Txid) {
+    pub(crate) fn note_loser(&mut self, txid: Txid, winner: Txid) {
         if self.payments.update(&txid, |payment| payment.winner.replace(winner)).is_none() {
             self.losers.push(txid);
         }
@@ -149,7 +149,7 @@ impl Pool {
         }
     }
 
-    pub fn winner_over(&self, txid: &Txid) -> Option<Txid> {
+    pub(crate) fn winner_over(&self, txid: &Txid) -> Option<Txid> {
         self.payments.get(txid)?.winner
     }
 
@@ -171,7 +171,7 @@ impl Pool {
         self.payments.get(txid)?.watched.as_deref()
     }
 
-    pub fn watched_conflicts(&self, transaction: &Transaction) -> BTreeSet<Txid> {
+    pub(crate) fn watched_conflicts(&self, transaction: &Transaction) -> BTreeSet<Txid> {
         self.claimants(transaction, |coin| &coin.watched).collect()
     }
 
@@ -184,12 +184,12 @@ impl Pool {
     }
 
     /// Returns the oldest orphan and the time at which it expires.
-    pub fn oldest_orphan(&self) -> Option<(Txid, Time)> {
+    pub(crate) fn oldest_orphan(&self) -> Option<(Txid, Time)> {
         let txid = self.orphans.oldest()?;
         Some((txid, self.payments.get(&txid)?.orphan.as_ref()?.expires_at))
     }
 
-    pub fn add_orphan(&mut self, transaction: Verified<Transaction>, parent: Txid, expires_at: Time) {
+    pub(crate) fn add_orphan(&mut self, transaction: Verified<Transaction>, parent: Txid, expires_at: Time) {
         let txid = transaction.txid();
         self.take_orphan(&txid);
         self.awaited.insert((parent, txid));
@@ -200,7 +200,7 @@ impl Pool {
         }
     }
 
-    pub fn take_orphan(&mut self, txid: &Txid) -> Option<Verified<Transaction>> {
+    pub(crate) fn take_orphan(&mut self, txid: &Txid) -> Option<Verified<Transaction>> {
         self.missing_parent(txid)?;
         let orphan = self.payments.update(txid, |payment| payment.orphan.take())?;
         self.orphans.txids.remove(&orphan.number);
@@ -208,7 +208,7 @@ impl Pool {
         Some(orphan.transaction)
     }
 
-    pub fn take_orphans_of(&mut self, parent: Txid) -> Vec<Verified<Transaction>> {
+    pub(crate) fn take_orphans_of(&mut self, parent: Txid) -> Vec<Verified<Transaction>> {
         let pairs: Vec<_> = self.awaited.range((parent, Txid([0; 32]))..=(parent, Txid([255; 32]))).copied().collect();
         pairs.iter().filter_map(|(_, child)| self.take_orphan(child)).collect()
     }

@@ -19,7 +19,7 @@ const PREFETCHED_MIN: usize = 8;
 
 impl Pool {
     /// Loads the entries and tallies of the payments that a batch votes for.
-    pub fn prefetch_tallies(&self, votes: &[(Phase, Txid)]) {
+    pub(crate) fn prefetch_tallies(&self, votes: &[(Phase, Txid)]) {
         let rows = self.prefetch_rows(votes.iter().map(|(_, txid)| *txid));
         for tally in rows.iter().filter_map(|row| row.tally.as_ref()) {
             black_box([Phase::Prepare, Phase::Commit].map(|phase| tally.has_voted(phase, 0)));
@@ -27,7 +27,7 @@ impl Pool {
     }
 
     /// Loads the entries of payments, and the claims on their coins.
-    pub fn prefetch_claims(&self, txids: impl Iterator<Item = Txid>) {
+    pub(crate) fn prefetch_claims(&self, txids: impl Iterator<Item = Txid>) {
         let rows = self.prefetch_rows(txids);
         let entries = rows.iter().filter_map(|row| row.entry.as_ref());
         let inputs: Vec<_> = entries.filter_map(|entry| entry.transaction.body.inputs.first()).collect();

@@ -47,7 +47,7 @@ impl<K: Copy + Ord + Hash, R: Row> Table<K, R> {
     }
 
     /// Changes every row, and frees the room of a table that has shrunk.
-    pub fn update_all(&mut self, change: fn(&mut R)) {
+    pub(crate) fn update_all(&mut self, change: fn(&mut R)) {
         self.0.retain(|_, row| {
             change(row);
             !row.is_blank()
@@ -93,7 +93,7 @@ impl Queue {
     }
 
     /// Removes the oldest txid if there are more than `max`.
-    pub fn pop_beyond(&mut self, max: usize) -> Option<Txid> {
+    pub(crate) fn pop_beyond(&mut self, max: usize) -> Option<Txid> {
         (self.txids.len() > max).then(|| self.txids.pop_first())?.map(|(_, txid)| txid)
     }
 }

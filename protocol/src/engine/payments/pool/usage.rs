@@ -68,12 +68,12 @@ impl Pool {
     }
 
     /// Notes the size that the journal has left.
-    pub fn note_restored(&mut self) {
+    pub(crate) fn note_restored(&mut self) {
         self.allowances.restored = self.size();
     }
 
     /// Notes the size at the end of a turn.
-    pub fn note_size(&mut self) {
+    pub(crate) fn note_size(&mut self) {
         self.allowances.restored = self.allowances.restored.merge(self.size(), usize::min);
     }
 

@@ -39,7 +39,7 @@ fn status_after_bond(genesis: &Genesis, units: u64) -> String {
     let bond = Arc::new(spend([(outpoint, funds)], outputs, "", &[&key], &genesis.hash()));
     let parts = BlockParts { transactions: &[bond], ..BlockParts::default() };
     let (ledger, proposer) = (MemoryLedger::new(genesis.utxos()), state.validators.members()[0].key);
-    let (_, delta) = build_block(&state, &PARAMS, &ledger, 0, proposer, parts).unwrap();
+    let (_, delta) = build_block(&state, &PARAMS, &ledger, 0, proposer, parts, state.rules).unwrap();
     Facts { key: Some(key.public()), ..facts(1, &delta.state) }.sentence()
 }
 
