@@ -89,7 +89,7 @@ impl Confidence {
     }
 
     /// Consecutive successes for each termination; empty if the last poll was unsuccessful.
-    #[must_use]
+    #[cfg(test)]
     pub fn counters(&self) -> &[u32] {
         &self.counters
     }

@@ -24,8 +24,9 @@ pub(crate) mod watch;
 mod work;
 
 pub use check::{SETTLE_MS_MAX, SETTLED_SHARE_MIN, Violation};
-pub use find_max::{Hold, Limits, Search, Step, holds, svg};
-pub use plan::{PAYMENTS_MAX, RATE_MAX, Shape};
+pub(crate) use find_max::{Hold, Limits, Search, Step, holds, svg};
+pub use plan::Shape;
+pub(crate) use plan::{PAYMENTS_MAX, RATE_MAX};
 pub use report::{Blocks, Pool, Report};
 pub use run::{Connections, Run, RunOptions, run};
 pub use sample::PoolSample;
