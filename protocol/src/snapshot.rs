@@ -52,21 +52,6 @@ pub enum HandoverError {
     Commit(#[from] CommitError),
 }
 
-/// One complete, verified part of the UTXO set after a block.
-#[derive(Clone, Debug)]
-pub struct CheckedPart {
-    outputs: Vec<(OutPoint, Utxo)>,
-    hash: UtxoSetHash,
-}
-
-impl CheckedPart {
-    /// Returns the outputs, in order of outpoint.
-    #[must_use]
-    pub fn outputs(&self) -> &[(OutPoint, Utxo)] {
-        &self.outputs
-    }
-}
-
 /// Accumulates the hash, value and bonds of a UTXO set from its parts, in any order.
 #[derive(Clone, Debug, Default)]
 pub struct PartialUtxoSet {
@@ -77,19 +62,9 @@ pub struct PartialUtxoSet {
 }
 
 impl PartialUtxoSet {
-    /// Adds a part that was not added before.
-    pub fn add(&mut self, part: &CheckedPart) {
-        self.count_in(&part.outputs);
-        self.hash = self.hash.joined(&part.hash);
-    }
-
     /// Adds outputs of any parts, none of which was added before.
     pub fn add_outputs(&mut self, outputs: &[(OutPoint, Utxo)]) {
-        self.count_in(outputs);
         self.hash = self.hash.after(outputs, &[]);
-    }
-
-    fn count_in(&mut self, outputs: &[(OutPoint, Utxo)]) {
         for (outpoint, utxo) in outputs {
             self.count = self.count.saturating_add(1);
             self.units = self.units.saturating_add(u128::from(utxo.output.amount.units()));

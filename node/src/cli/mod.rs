@@ -14,9 +14,7 @@ mod console;
 mod dev;
 mod devnet;
 mod failure;
-// Public only for `testnet faucet`.
-#[doc(hidden)]
-pub mod faucet;
+mod faucet;
 mod installation;
 mod json_log;
 mod logging;

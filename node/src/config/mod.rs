@@ -1,7 +1,7 @@
 //! Configuration: TOML file < environment (`TIMED_SECTION__KEY`) < flags.
 //!
-//! Each source is parsed into a layer. [`load`] merges the layers over `config/default.toml`, and keeps the origin of
-//! each value. [`parse`] checks the result into a [`NodeConfig`], whose sections the components take as they are.
+//! Each source is parsed into a layer. [`load()`] merges the layers over `config/default.toml`, and keeps the origin of
+//! each value. [`parse()`] checks the result into a [`NodeConfig`], whose sections the components take as they are.
 //! Unknown keys are errors. No setting holds a secret: keys and cookies are referenced by file name.
 
 mod addresses;

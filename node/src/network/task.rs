@@ -5,6 +5,7 @@ use super::port::Control;
 use super::{Behaviour, Command, Counters, Event, Notice, PeerInfo, transport};
 use arc_swap::ArcSwap;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, PeerId, Swarm};
 use prometheus_client::registry::Registry;
@@ -36,13 +37,16 @@ pub struct Network {
 ///
 /// # Errors
 /// An address cannot be listened on, or a setting is refused by libp2p.
-pub async fn listen(config: NetworkConfig, registry: &mut Registry) -> Result<Network, NetworkError> {
-    let (mut behaviour, port) = Behaviour::new(&config)?;
-    let peer_id = config.keypair.public().to_peer_id();
-    let transport = transport::metered(behaviour.transport()?, registry);
-    let mut swarm = Swarm::new(transport, behaviour, peer_id, transport::lazy_swarm_config());
-    let listening = transport::listen(&mut swarm, &config.listen).await?;
-    Ok(Network { commands: port.commands, peer_id, listening, peers: config.peers, counters: port.counters, swarm })
+pub fn listen(config: NetworkConfig, registry: &mut Registry) -> BoxFuture<'_, Result<Network, NetworkError>> {
+    // Boxed because the future holds the swarm, which is large.
+    Box::pin(async move {
+        let (mut behaviour, port) = Behaviour::new(&config)?;
+        let peer_id = config.keypair.public().to_peer_id();
+        let transport = transport::metered(behaviour.transport()?, registry);
+        let mut swarm = Swarm::new(transport, behaviour, peer_id, transport::lazy_swarm_config());
+        let listening = transport::listen(&mut swarm, &config.listen).await?;
+        Ok(Network { commands: port.commands, peer_id, listening, peers: config.peers, counters: port.counters, swarm })
+    })
 }
 
 impl Network {

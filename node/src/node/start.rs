@@ -172,8 +172,7 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
 /// Starts a swarm with only the node's behaviour. Returns it with its metrics.
 async fn listen(Wiring { config, .. }: Wiring) -> Result<(Host, Registry), StartError> {
     let mut registry = Registry::default();
-    // Boxed because the future holds the swarm, which is large.
-    let network = Box::pin(network::listen(config, &mut registry)).await?;
+    let network = network::listen(config, &mut registry).await?;
     Ok((Host::Own(Box::new(network)), registry))
 }
 

@@ -57,10 +57,3 @@ fn is_warning_due() -> bool {
     }
     is_due
 }
-
-/// Returns whether enough descriptors are left for another incoming connection. Always true if
-/// there is no limit.
-#[must_use]
-pub fn has_free_descriptors() -> bool {
-    Visitor::Client.has_capacity()
-}

@@ -4,15 +4,14 @@
 
 mod descriptors;
 mod disk_space;
-pub(crate) mod released;
 mod signals;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
 pub(crate) use descriptors::Visitor;
-pub use descriptors::has_free_descriptors;
-pub use disk_space::{DiskSpace, free_bytes};
+pub(crate) use disk_space::DiskSpace;
+pub use disk_space::free_bytes;
 pub use signals::StopSignals;
 pub(crate) use system::{
     boot_id, create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, lacks_shell, logs_to_journal,

@@ -6,10 +6,9 @@ use super::directory::DirectoryLock;
 use super::ledger::overlay::Overlay;
 use super::ledger::published::Published;
 use super::ledger::{headers, memos};
-use super::snapshots::adoption;
 use super::{
-    Pressure, Rank, SegmentListing, SnapshotError, SnapshotSummary, StoreError, StoreFile, StoredEpoch, Summary, Total,
-    WatchedFiles, block_repair, prune,
+    Pressure, Rank, SegmentListing, StoreError, StoreFile, StoredEpoch, Summary, Total, WatchedFiles, block_repair,
+    prune,
 };
 use arc_swap::ArcSwapOption;
 use std::path::Path;
@@ -19,7 +18,7 @@ use timecoin_protocol::address::Owner;
 use timecoin_protocol::block::{Block, CommittedBlock};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, MerklePath, MerkleTree, Txid};
-use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
+use timecoin_protocol::snapshot::PartialUtxoSet;
 use timecoin_protocol::transaction::{OutPoint, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
@@ -301,19 +300,6 @@ impl ChainReader {
     #[must_use]
     pub fn dir(&self) -> Option<&Path> {
         self.lock.as_ref().map(|lock| lock.dir())
-    }
-
-    /// Builds databases from a snapshot, to replace the current ones at the next start (D-21).
-    ///
-    /// # Errors
-    /// [`SnapshotError`]; the partial databases are removed.
-    pub fn prepare(
-        &self,
-        genesis: &Genesis,
-        handover: &Handover,
-        parts: &mut dyn Iterator<Item = Result<CheckedPart, SnapshotError>>,
-    ) -> Result<SnapshotSummary, SnapshotError> {
-        adoption::prepare(self.dir().unwrap_or(Path::new("")), genesis, handover, parts)
     }
 
     /// Checks all unspent outputs against the hash in the last header (H-4). Reads the whole set.

@@ -296,7 +296,8 @@ mod tests {
         board.note(0, &says(0, Word::Final), 9_000);
         let around = || Surroundings { samples: Samples::default(), blocks: Vec::new(), violations: Vec::new() };
         let good = Report::new(&shape(), &board, around());
-        let late = Report { unreliable: unreliable(0, 300.0), ..good.clone() };
+        let mut late = Report { unreliable: unreliable(0, 300.0), ..good.clone() };
+        late.latencies.lateness.p99_ms = 300.0;
         board.gaps.store(1, std::sync::atomic::Ordering::Relaxed);
         for (report, is_reliable) in [(Report::new(&shape(), &board, around()), false), (late, false), (good, true)] {
             assert_eq!(report.to_string().contains("UNRELIABLE"), !is_reliable);

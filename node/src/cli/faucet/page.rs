@@ -37,12 +37,6 @@ const STYLE: &str = ":root{color-scheme:light dark;--paper:#fff;--wash:#f5f7f6;-
     .answer{padding:.75rem 1rem;border-left:.25rem solid var(--accent);background:var(--wash)}";
 
 impl Page<'_> {
-    /// Returns the HTML text.
-    #[must_use]
-    pub fn html(&self) -> String {
-        self.offering(Offer::Money)
-    }
-
     /// Returns the HTML text with the forms of `offer`.
     pub(super) fn offering(&self, offer: Offer) -> String {
         let button = "<form method=\"post\"><p><button name=\"address\" value=\"wallet\">Open a wallet with this \
@@ -90,7 +84,7 @@ mod tests {
     #[test]
     fn an_answer_cannot_bring_markup_into_the_page() {
         let page = Page { amount: "10 TIME", interval: "24 h", refill: "ttime1abc", answer: Some("<b>\"&") };
-        let html = page.html();
+        let html = page.offering(Offer::Money);
         assert!(html.contains("&lt;b&gt;&quot;&amp;") && !html.contains("<b>"), "{html}");
         assert!(html.contains("placeholder=\"ttime1\""), "{html}");
     }

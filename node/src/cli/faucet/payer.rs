@@ -100,16 +100,8 @@ impl Payer {
         }
     }
 
-    /// Pays `to` and waits for finality. A timeout is not an error, since the payment may still
-    /// become final.
-    ///
-    /// # Errors
-    /// The faucet is empty, or the payment was refused. Asking again cannot pay twice.
-    pub async fn pay(&self, to: Owner) -> Result<Txid, Failure> {
-        Ok(self.send(&[(to, self.amount)]).await?.0)
-    }
-
-    /// Pays as [`pay`](Self::pay) does, in one transaction. Also returns whether the payment is final.
+    /// Pays in one transaction, and returns whether that has become final. A timeout is not an error, since it still may.
+    /// After an error, asking again cannot pay twice.
     pub(super) async fn send(&self, payees: &[(Owner, Amount)]) -> Result<(Txid, bool), Error> {
         let order = match *payees {
             [(to, amount)] => Order::new(to, amount),

@@ -29,7 +29,7 @@ use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::ChainState;
-use timecoin_protocol::snapshot::{CheckedPart, Handover, PartialUtxoSet};
+use timecoin_protocol::snapshot::Handover;
 use timecoin_protocol::trust::{Checkpoint, SignedHeader};
 use timecoin_protocol::validator::Height;
 
@@ -83,6 +83,7 @@ fn open_download(dir: &Path, genesis: &Genesis) -> Result<SnapshotFile, Snapshot
     check_own(&snapshot.handover()?, genesis).map(|_| snapshot)
 }
 
+/// Builds the databases in `next/`, which `dir` adopts when it is next opened.
 fn prepare_file(
     dir: &Path,
     genesis: &Genesis,
@@ -90,39 +91,16 @@ fn prepare_file(
     stopped: &AtomicBool,
 ) -> Result<Summary, SnapshotError> {
     let state = snapshot.state(genesis.hash(), stopped)?;
-    prepare_with(dir, genesis, &snapshot.handover()?, move |ledger| {
+    let handover = snapshot.handover()?;
+    let fill = move |ledger: &Database| {
         stage(ledger, &mut snapshot.pieces(), state.utxo_count, dir, stopped)?;
         Ok(state)
-    })
-}
-
-/// Builds databases from checked parts, which `dir` adopts when it is next opened.
-pub(in crate::store) fn prepare(
-    dir: &Path,
-    genesis: &Genesis,
-    handover: &Handover,
-    parts: &mut dyn Iterator<Item = Result<CheckedPart, SnapshotError>>,
-) -> Result<Summary, SnapshotError> {
-    prepare_with(dir, genesis, handover, |ledger| {
-        let mut set = PartialUtxoSet::default();
-        let mut pieces = parts.map(|part| part.inspect(|part| set.add(part)).map(|part| part.outputs().to_vec()));
-        stage(ledger, &mut pieces, 0, dir, &AtomicBool::new(false))?;
-        Ok(handover.state_with(set, &genesis.hash())?)
-    })
-}
-
-/// Builds the databases in `next/`. `fill` stages the checked outputs, and returns the state that has them.
-fn prepare_with(
-    dir: &Path,
-    genesis: &Genesis,
-    handover: &Handover,
-    fill: impl FnOnce(&Database) -> Result<ChainState, SnapshotError>,
-) -> Result<Summary, SnapshotError> {
+    };
     let (unfinished, finished) = (dir.join(UNFINISHED), dir.join(FINISHED));
     let making = SnapshotError::of_file("make", &unfinished);
     remove(&unfinished)?;
     std::fs::create_dir(&unfinished).map_err(&making)?;
-    let result = make(&unfinished, genesis, handover, fill);
+    let result = make(&unfinished, genesis, &handover, fill);
     match result {
         Ok(_) => {
             remove(&finished)?;

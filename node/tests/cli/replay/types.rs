@@ -55,8 +55,7 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "validateaddress" => parse::<api::AddressCheck>,
         "address" => parse::<api::AddressNews>,
         "block" => parse::<api::NewBlock>,
-        // Its type belongs to the node.
-        "getactivity" => return Ok(()),
+        "getactivity" => parse::<api::Activity>,
         // The recording has only a summary of it.
         "rpc.discover" => return Ok(()),
         _ if !result.is_object() && !result.is_array() => return Ok(()),
