@@ -48,7 +48,9 @@ pub enum CallError {
 impl From<RpcFailure> for CallError {
     fn from(failure: RpcFailure) -> Self {
         match failure {
-            RpcFailure::Unreachable { url, why } | RpcFailure::Url { url, why } => Self::Unreachable { url, why },
+            RpcFailure::Unreachable { url, why }
+            | RpcFailure::Unusable { url, why, .. }
+            | RpcFailure::Url { url, why } => Self::Unreachable { url, why },
             RpcFailure::Answer { method, what } => Self::Answer { method, why: format!("{what} is malformed") },
             RpcFailure::Refused(no) if no.reason().is_empty() => {
                 Self::Refused { reason: format!("code {}", no.code), message: no.message }

@@ -1,17 +1,15 @@
-//! Errors of the client. Each says who is at fault and what to do.
+//! Errors of the client. Each says what has happened and who is at fault; the front ends add what to do.
 
 use crate::RpcFailure;
 use crate::exit::Exit;
-use crate::history::date;
-use crate::rpc::checkpoint_hint;
-use crate::wallet::{AmountError, BuildError, PhraseError, RequestError, format_time};
+use crate::keys::{AmountError, BuildError, PhraseError, RequestError, format_time};
 #[cfg(not(target_family = "wasm"))]
-use crate::wallet::{KeystoreError, PrivateFileError};
+use crate::keys::{KeystoreError, PrivateFileError};
+use crate::text::date;
 use std::path::{Path, PathBuf};
 use timecoin_api::Gap;
 use timecoin_protocol::address::AddressError;
-use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
-use timecoin_protocol::bounds::{BURN_DIVISOR, UNBONDING_UNITS_MIN};
+use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::receipt::ReceiptError;
 
@@ -36,6 +34,14 @@ pub enum Error {
     /// The caller's input is wrong: an address, an amount, a flag, the content of a file.
     #[error("{0}")]
     Input(String),
+    /// The caller's input is wrong, and each front end has its own words for the remedy.
+    #[error("{fact}")]
+    Usage {
+        /// The mistake.
+        fact: String,
+        /// The way to mend it.
+        remedy: Remedy,
+    },
     /// A private file on this machine cannot be used.
     #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]
@@ -73,6 +79,8 @@ pub enum Error {
         url: String,
         /// The defect of the proof.
         why: String,
+        /// `true` if it has failed at the caller's checkpoint, which may be wrong too.
+        is_at_checkpoint: bool,
     },
     /// The node is not on the network that was given or remembered.
     #[error("WRONG NETWORK: the node at {url} has the genesis hash {found}, not {expected}; it may be an impostor")]
@@ -168,6 +176,26 @@ pub enum Error {
     PaidByCopy(Txid),
 }
 
+/// The way to mend an [`Error::Usage`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remedy {
+    /// Pay the text as a request, and not as an address.
+    PayRequest,
+    /// Give the amount that a request leaves open.
+    GiveAmount,
+    /// Give the part of a payment that is to be refunded.
+    GiveRefundAmount,
+    /// Look for the payment in the history, and then delete its damaged record.
+    DeleteRecord,
+    /// Give a watcher the first block to report.
+    GiveFirstBlock,
+    /// Keep a watcher's progress in another file.
+    RenameProgress,
+    /// Check a watcher's network, or begin anew on this one.
+    RestartProgress,
+}
+
 macro_rules! input_errors {
     ($($source:ty),*) => {$(
         impl From<$source> for Error {
@@ -179,13 +207,6 @@ macro_rules! input_errors {
 }
 input_errors!(AddressError, AmountError, PhraseError, RequestError);
 
-/// Returns a limit that allows a fee at the next try too. One that includes a burn is a validator's, whose rewards may
-/// add inputs meanwhile.
-const fn with_margin(fee: Amount) -> Amount {
-    let may_burn = fee.0 >= UNBONDING_UNITS_MIN / BURN_DIVISOR;
-    Amount(fee.0.saturating_add(if may_burn { UNITS_PER_TIME / 1_000 } else { 0 }))
-}
-
 /// Names the blocks that a node lacks.
 pub(crate) fn missing(below: u64, gap: Option<&Gap>) -> String {
     gap.map_or_else(|| format!("the blocks below {below}"), |gap| format!("blocks {} to {}", gap.first, gap.last))
@@ -194,6 +215,10 @@ pub(crate) fn missing(below: u64, gap: Option<&Gap>) -> String {
 impl Error {
     pub(crate) fn input(text: impl Into<String>) -> Self {
         Self::Input(text.into())
+    }
+
+    pub(crate) fn usage(fact: impl Into<String>, remedy: Remedy) -> Self {
+        Self::Usage { fact: fact.into(), remedy }
     }
 
     #[cfg(not(target_family = "wasm"))]
@@ -238,75 +263,13 @@ impl Error {
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
-            Self::Input(_) | Self::OtherNetwork { .. } | Self::TrustExpired | Self::IdInUse(_) => Exit::Usage,
+            Self::Input(_) | Self::Usage { .. } | Self::OtherNetwork { .. } | Self::TrustExpired | Self::IdInUse(_) => {
+                Exit::Usage
+            }
             #[cfg(not(target_family = "wasm"))]
             Self::File(_) | Self::Keystore(_) => Exit::Usage,
             Self::Rpc(error) => error.exit(),
             _ => Exit::Runtime,
-        }
-    }
-
-    /// Returns advice for users of `time-cli`, if the message has none.
-    #[must_use]
-    pub fn hint(&self) -> Option<String> {
-        match self {
-            Self::Rpc(error) => error.hint(),
-            #[cfg(not(target_family = "wasm"))]
-            Self::Keystore(KeystoreError::File(PrivateFileError::Missing(_))) => Some(
-                "make a wallet with `time-cli wallet create --network NETWORK`, name another one with --keystore, or \
-                 use the accounts of `timed dev` with --dev"
-                    .to_owned(),
-            ),
-            #[cfg(not(target_family = "wasm"))]
-            Self::File(PrivateFileError::Malformed { expected: TRUST_CONTENT, .. }) => {
-                Some("delete the file, and name the network with --genesis HASH".to_owned())
-            }
-            #[cfg(not(target_family = "wasm"))]
-            Self::File(PrivateFileError::Malformed { expected: PAID_CONTENT, .. }) => Some(
-                "the file says that this order was paid; look for it in `time-cli history`. Without the file, the \
-                 order can be paid again"
-                    .to_owned(),
-            ),
-            Self::Build(BuildError::FeeTooHigh { fee, .. }) => Some(format!(
-                "check --fee-rate, which is in units per byte. Each output beyond the number of inputs costs as much \
-                 as 10,000 bytes, and a tenth of a bond burns if its validator signed conflicting votes. To allow \
-                 this fee, add --max-fee {}",
-                format_time(with_margin(*fee))
-            )),
-            Self::Unproven { why, .. } => Some(checkpoint_hint(why).unwrap_or("ask another node with --rpc").to_owned()),
-            Self::OtherNetwork { .. } => Some(
-                "check --rpc. If the network was replaced on purpose, name it with --genesis HASH; a wallet needs that \
-                 once, in `time-cli wallet move`"
-                    .to_owned(),
-            ),
-            Self::TrustExpired => Some(
-                "give a recent block from a source that you trust with --trust HEIGHT:HASH:TIME_MS, or in TIME_CLI_TRUST"
-                    .to_owned(),
-            ),
-            Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
-            Self::PaidByCopy(txid) => Some(format!(
-                "if it was for another order, add --again. To record it for good, repeat its own command with --paid-by {txid}"
-            )),
-            Self::NotFinal { .. } => Some("repeat this command with this wallet; only one try can succeed".to_owned()),
-            Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
-            Self::Incomplete { since_ms, .. } => {
-                let later = since_ms.map(|since_ms| format!(", or begin later, with `--since {}`", date(since_ms)));
-                Some(format!("add an archive node of a current version to --rpc{}", later.unwrap_or_default()))
-            }
-            Self::UnknownAddresses => Some(
-                "say once how many addresses it has handed out at most, with `--after N`. An archive node in --rpc shows \
-                 them too, unless the wallet has money in the genesis"
-                    .to_owned(),
-            ),
-            Self::Behind { .. } => Some("wait for it, add another node to --rpc, or check this machine's clock".to_owned()),
-            Self::Unfinished { .. } => {
-                Some("`time-cli unfinished` lists it. Finish it, or stop it with `time-cli cancel TXID`".to_owned())
-            }
-            Self::PartlyPaid { rest, .. } => Some(format!(
-                "add --rest to pay the remaining {} TIME, or --again to pay the amount once more",
-                format_time(*rest)
-            )),
-            _ => None,
         }
     }
 }

@@ -59,8 +59,13 @@ pub trait Host: Debug + Send + Sync {
     /// Returns a random number, for unique names. Keys never depend on it.
     fn random(&self) -> u64;
 
-    /// Shows the reason for a delay to the user, or the warning that a checkpoint was not checked.
+    /// Shows the reason for a delay to the user.
     fn notify(&self, _text: &str) {}
+
+    /// Shows the warning that a checkpoint was not checked.
+    fn warn(&self, text: &str) {
+        self.notify(text);
+    }
 }
 
 /// The exclusive right to append to a file. It ends when it is dropped, or with its process.

@@ -1,13 +1,25 @@
 //! TimeCoin for wallets and shops: pay, get paid, and check proofs.
 //!
 //! A [`Client`] talks to nodes. A [`Chain`] on top of it believes only receipts that it has
-//! checked. A [`Wallet`] pays [`Order`]s through it; a [`watch::Watcher`], an [`Invoice`] and
-//! [`history`] report payments and need no key. [`wallet`] holds keys and builds transactions,
+//! checked. A [`Wallet`] pays [`Order`]s through it; a [`watch::Watcher`] and an [`Invoice`]
+//! report payments and need no key. [`wallet`] holds keys and builds transactions,
 //! without a node. Secret keys never leave the process.
 //!
 //! These rules do no I/O: they take nodes, storage, locks, time and randomness from a
-//! [`host::Host`], and compile to WebAssembly. The operating system is the default host, and [`cli`]
+//! [`host::Host`], and compile to WebAssembly. The operating system is the default host, and `cli`
 //! is `time-cli`. The package in `js/` runs the same rules in JavaScript, and the tests in a simulator.
+//!
+//! A module uses only those before it, except for the errors [`Error`], [`Remedy`] and [`RpcFailure`], which all
+//! share. A test holds the crate to this table.
+//!
+//! | layer | modules |
+//! |---|---|
+//! | plumbing | `exit`, `json`, `codec`, `safeguard`, `platform`, `text` |
+//! | keys | `networks`, `keys` |
+//! | RPC | `error`, `host`, `rpc` |
+//! | light client | `chain` |
+//! | payments | `payments` |
+//! | front ends | `advice`, `system`, `cli`, `bridge`, `sim` |
 //!
 //! Run an example with `cargo run -p timecoin-client --example NAME -- ARGUMENTS`.
 //!
@@ -25,64 +37,58 @@
 //! ```no_run
 #![doc = include_str!("../examples/check_proof.rs")]
 //! ```
+// Much that only `time-cli` calls is dead in WebAssembly. The native build finds what is dead in both.
+#![cfg_attr(target_family = "wasm", allow(dead_code, unused_imports))]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic))]
 
-// The core.
-pub mod account;
-mod address;
-mod balance;
-mod chain;
-mod error;
-pub mod exit;
-#[cfg(not(target_family = "wasm"))]
-mod forecast;
-mod funded;
-pub mod history;
-pub mod host;
-mod invoice;
-mod journal;
-mod json;
-pub mod networks;
-mod order;
-mod payer;
-mod rpc;
-mod safeguard;
-mod search;
-mod send;
-pub mod text;
-pub mod wallet;
-pub mod watch;
-
-// The operating system as host, and the command line.
-#[cfg(not(target_family = "wasm"))]
-pub mod cli;
-#[cfg(not(target_family = "wasm"))]
-mod payroll;
-#[cfg(not(target_family = "wasm"))]
-mod platform;
-#[cfg(not(target_family = "wasm"))]
-mod system;
-// Public only for `timed`.
-#[cfg(not(target_family = "wasm"))]
-#[doc(hidden)]
-pub use system::threads;
-
-// JavaScript as host.
+mod advice;
 #[cfg(target_family = "wasm")]
 #[doc(hidden)]
 pub mod bridge;
-
+mod chain;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod cli;
+mod codec;
+mod error;
+#[doc(hidden)]
+pub mod exit;
+pub mod host;
+mod json;
+mod keys;
+pub mod networks;
+mod payments;
+#[cfg(not(target_family = "wasm"))]
+mod platform;
+mod rpc;
+mod safeguard;
 #[cfg(test)]
 mod sim;
+#[cfg(not(target_family = "wasm"))]
+mod system;
+#[doc(hidden)]
+pub mod text;
 
-pub use address::Address;
-pub use balance::Balance;
-pub use chain::{Chain, Proof, Trust};
-pub use error::Error;
-pub use invoice::{Invoice, InvoiceState, InvoiceStatus};
-pub use journal::Stage;
-pub use order::Order;
-pub use payer::{Earlier, Observer, Signer, Unfinished, Wallet};
-pub use rpc::{Client, Rejection, RpcFailure};
-pub use send::Paid;
+/// Keys, addresses, amounts and transactions, without a node.
+pub mod wallet {
+    pub use crate::keys::*;
+}
+
+pub use chain::invoice::{Invoice, InvoiceState, InvoiceStatus};
+pub use chain::sending::Paid;
+pub use chain::{Chain, Proof, Trust, watch};
+pub use error::{Error, Remedy};
+pub use keys::Address;
+pub use payments::order::Order;
+pub use payments::payer::{Earlier, Observer, Signer, Wallet};
+pub use rpc::{Balance, Cause, Client, Rejection, RpcFailure};
 pub use timecoin_protocol as protocol;
+
+// For the other crates of this workspace.
+#[doc(hidden)]
+pub use chain::history;
+#[doc(hidden)]
+pub use rpc::unproven;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use system::threads;

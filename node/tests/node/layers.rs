@@ -3,6 +3,8 @@
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 
+const WALLET: &str = "client/src/lib.rs";
+
 /// Returns the source files of a module, each with the number of `super::` that lead to the module's parent.
 fn sources(path: PathBuf, depth: usize) -> Vec<(PathBuf, usize)> {
     match path.read_dir() {
@@ -20,9 +22,20 @@ fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a s
     paths.filter_map(|path| path.trim().split(|it: char| !it.is_alphanumeric() && it != '_').next())
 }
 
+/// Returns the module from which a parent re-exports `name`, or else `name`. The wallet's layers share its errors.
+fn origin<'a>(parent: &'a str, name: &'a str) -> &'a str {
+    let exports = parent.lines().filter_map(|line| line.strip_prefix("pub use ")?.split_once("::"));
+    let mut homes = exports
+        .filter(|(_, rest)| rest.rsplit("::").next().unwrap().split(['{', '}', ',', ' ', ';']).any(|it| it == name));
+    match homes.next() {
+        Some((module, _)) if !["Error", "Remedy", "RpcFailure"].contains(&name) => module,
+        _ => name,
+    }
+}
+
 #[test]
 fn no_module_uses_one_of_a_later_layer() {
-    for (parent, prefix) in [("src/lib.rs", "crate::"), ("src/cli/mod.rs", "crate::cli::")] {
+    for (parent, prefix) in [("src/lib.rs", "crate::"), ("src/cli/mod.rs", "crate::cli::"), (WALLET, "crate::")] {
         let text = read_to_string(parent).unwrap();
         let rows = text.lines().skip_while(|line| !line.contains("| layer |")).take_while(|line| line.contains('|'));
         let order: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
@@ -39,7 +52,8 @@ fn no_module_uses_one_of_a_later_layer() {
                 let is_below_cli = order[place + 1..].contains(&"cli");
                 assert!(!(is_below_cli && uses_wallet_cli), "{} uses the wallet's command line", file.display());
                 for name in names_after(&code, prefix).chain(names_after(&code, &"super::".repeat(depth))) {
-                    assert!(!order[place + 1..].contains(&name), "{} uses {name}", file.display());
+                    let home = if parent == WALLET { origin(&text, name) } else { name };
+                    assert!(!order[place + 1..].contains(&home), "{} uses {name}", file.display());
                 }
             }
         }

@@ -3,7 +3,7 @@
 use crate::cluster::{COIN, Cluster};
 use crate::explain::server_of;
 use serde_json::json;
-use timecoin_client::account::{finality, submit, wait_final};
+use timecoin_client::unproven::{finality, submit, wait_final};
 use timecoin_client::{Client, Error};
 use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_protocol::engine::{Refusal, Status};

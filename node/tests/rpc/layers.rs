@@ -85,7 +85,7 @@ fn rpc_and_its_shared_types_have_no_circle() {
 #[test]
 fn the_status_and_the_wallet_have_no_circle() {
     assert_eq!(entangled(&read(&[("src/status", &["status"])])), [] as [Module; 0]);
-    let wallet = read(&[("client/src/payer", &["payer"]), ("client/src/cli", &["cli"])]);
+    let wallet = read(&[("client/src/payments/payer", &["payments", "payer"]), ("client/src/cli", &["cli"])]);
     assert_eq!(entangled(&wallet), [] as [Module; 0]);
 }
 

@@ -10,7 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_client::{Chain, Error, Trust, account};
+use timecoin_client::{Chain, Error, Trust, unproven};
 use timecoin_node::cli::Failure as NodeFailure;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -66,7 +66,7 @@ impl Batch {
 /// The first node does not answer.
 pub async fn fee_rate(clients: &[Arc<NodeClient>]) -> Result<u64, Failure> {
     let Some(client) = clients.first() else { return Ok(FEE_RATE_MIN) };
-    Ok(account::fee_rate(client.node()).await.map_err(CallError::from)?)
+    Ok(unproven::fee_rate(client.node()).await.map_err(CallError::from)?)
 }
 
 /// Makes `count` coins for payments at `fee_rate`; coin `k` belongs to key `k % keys`. Returns when
@@ -135,7 +135,7 @@ async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Ve
     for (account, client) in endpoints.accounts.iter().zip(clients.iter().cycle()) {
         let Some(key) = account.key() else { continue };
         let chain = Chain::connect(client.node().clone(), trust.clone()).await?;
-        let coins = account::coins(chain.client(), std::slice::from_ref(&key), chain.network().kind).await?;
+        let coins = unproven::coins(chain.client(), std::slice::from_ref(&key), chain.network().kind).await?;
         let largest = coins.into_iter().max_by_key(|coin| coin.amount);
         purses.extend(largest.map(|coin| Purse {
             key,

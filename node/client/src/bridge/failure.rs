@@ -1,20 +1,10 @@
 //! Errors as JavaScript gets them: a stable code, and a message with advice in the package's terms.
 
 use super::values::{object, text};
-use crate::chain::REPLACED;
-use crate::wallet::{BuildError, SelectionError};
-use crate::{Error, RpcFailure};
+use crate::keys::{BuildError, SelectionError};
+use crate::{Cause, Error, Remedy, RpcFailure};
 use serde_json::Value;
 use timecoin_protocol::hash::Txid;
-
-/// Advice in shared messages, and its counterpart in the package.
-const TERMS: [(&str, &str); 5] = [
-    ("`time-cli pay`", "payRequest()"),
-    ("`time-cli history`", "history()"),
-    ("write one after it", "give `amount`"),
-    ("write the amount after the txid", "give `amount`"),
-    ("`--from ", "`from: "),
-];
 
 pub(super) struct Failure {
     code: &'static str,
@@ -60,6 +50,7 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
         Error::Build(BuildError::Coins(SelectionError::Insufficient { .. })) => ("insufficient-funds", ""),
         Error::Build(BuildError::FeeTooHigh { .. }) => ("fee-too-high", "; only `maxFee` raises it"),
         Error::Input(_) | Error::Build(_) | Error::Limit(_) => ("invalid-input", ""),
+        Error::Usage { remedy, .. } => ("invalid-input", advice(*remedy)),
         Error::Io { .. } => ("storage", ""),
         Error::Receipt(_) => ("invalid-receipt", ""),
         Error::Rpc(RpcFailure::Access { .. }) => (
@@ -94,10 +85,21 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
     }
 }
 
-fn reason(error: &Error) -> Option<&'static str> {
+const fn advice(remedy: Remedy) -> &'static str {
+    match remedy {
+        Remedy::PayRequest => "; pay it with payRequest()",
+        Remedy::GiveAmount | Remedy::GiveRefundAmount => "; give `amount`",
+        Remedy::DeleteRecord => "; look for it in history(), then delete the file",
+        Remedy::GiveFirstBlock => "; start again with the height of the first block to report, such as `from: 1`",
+        Remedy::RenameProgress => "; give another `name`",
+        Remedy::RestartProgress => "; check `rpc` and `genesis`, or give another `name` and `from: 1`",
+    }
+}
+
+const fn reason(error: &Error) -> Option<&'static str> {
     match error {
         Error::Build(BuildError::Coins(SelectionError::TooManyPieces { .. })) => Some("too-many-coins"),
-        Error::Rpc(RpcFailure::Unreachable { why, .. }) if why.starts_with(REPLACED) => Some("network-replaced"),
+        Error::Rpc(RpcFailure::Unusable { cause: Cause::NetworkReplaced, .. }) => Some("network-replaced"),
         _ => None,
     }
 }
@@ -105,7 +107,7 @@ fn reason(error: &Error) -> Option<&'static str> {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (code, advice) = classify(&error);
-        let message = TERMS.iter().fold(format!("{error}{advice}"), |message, (old, new)| message.replace(old, new));
+        let message = format!("{error}{advice}");
         let txid = match error {
             Error::AlreadyPaid(txid)
             | Error::PaidByCopy(txid)

@@ -3,12 +3,11 @@
 use super::failure::Failure;
 use super::host::now_ms;
 use super::values::{self, Arguments, date, incoming, object, payee, payer_addresses, text};
-use crate::balance::ADDRESSES_MAX;
-use crate::history::income;
+use crate::chain::history::income;
+use crate::chain::watch::signature;
+use crate::keys::{ACCOUNT, ADDRESSES_MAX, PaymentRequest, Phrase, read_amount};
 use crate::networks::refuse_dev_wallet;
 use crate::text::{clean_text, is_blank};
-use crate::wallet::{ACCOUNT, PaymentRequest, Phrase, read_amount};
-use crate::watch::signature;
 use crate::{Address, Error, Invoice};
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::Value;

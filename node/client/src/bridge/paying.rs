@@ -3,8 +3,8 @@
 use super::failure::Failure;
 use super::session::Session;
 use super::values::{Arguments, amount, date, memo, object, payees, required, text};
-use crate::payer::PayFailure;
-use crate::wallet::format_time;
+use crate::keys::format_time;
+use crate::payments::payer::PayFailure;
 use crate::{Address, Earlier, Error, Invoice, Observer, Order, Paid, Wallet};
 use futures::future::{FutureExt, join};
 use serde_json::{Value, json};

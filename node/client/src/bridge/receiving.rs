@@ -5,15 +5,14 @@ use super::host::Operation;
 use super::offline::{facts, request_of};
 use super::session::Session;
 use super::values::{Arguments, amount, date, incoming, object, payee, required, text, units};
-use crate::account;
-use crate::balance::ADDRESSES_MAX;
-use crate::funded::Recheck;
-use crate::history::{Entry, Extent, Movement, Query, Sightings};
+use crate::chain::balance_cache::Recheck;
+use crate::chain::history::{Entry, Extent, Movement, Query, Sightings};
+use crate::chain::invoice::POLL_INTERVAL;
+use crate::chain::watch::{Addresses, Incoming, Watcher};
+use crate::codec::digest;
 use crate::host::Task;
-use crate::invoice::POLL_INTERVAL;
-use crate::order::digest;
-use crate::wallet::read_address;
-use crate::watch::{Addresses, Incoming, Watcher};
+use crate::keys::{ADDRESSES_MAX, read_address};
+use crate::rpc::unproven;
 use crate::{Address, Error, Invoice, InvoiceStatus, Wallet};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -255,7 +254,7 @@ pub(super) async fn payments(session: &Session, call: u64, mut arguments: Argume
     if let Some(first) = from
         && chain.host().read(progress).await?.is_none()
     {
-        let next = account::network(chain.client()).await?.blocks.saturating_add(1);
+        let next = unproven::network(chain.client()).await?.blocks.saturating_add(1);
         if first > next {
             return Err(Error::input(format!("`from` would skip payments, since the node's next block is {next}")));
         }

@@ -3,15 +3,15 @@
 //! | stored name | content |
 //! |---|---|
 //! | `network.json`, `network-GENESIS.json` | the remembered network, and one that the caller has named |
-//! | `wallets/` | the wallets' [journals](crate::journal) |
+//! | `wallets/` | the wallets' [journals](crate::payments::journal) |
 //! | `dev/` | the same for networks of `timed dev`, whose payments count nowhere else |
 //! | `payments/` | the progress of each watcher |
 //! | `requests/` | the cutoff of each request whose date alone does not tell its payments |
 
 use super::host::JavaScript;
 use super::values::{Arguments, date, network, object, text};
+use crate::keys::Phrase;
 use crate::networks::is_disposable;
-use crate::wallet::Phrase;
 use crate::{Chain, Client, Error, Trust, Wallet};
 use serde_json::Value;
 use std::cell::{OnceCell, RefCell};

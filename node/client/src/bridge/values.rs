@@ -1,9 +1,9 @@
 //! Arguments and results in JSON. A `bigint` travels as `{"$units": "5"}`, a `Date` as `{"$date": 5}`.
 
 use crate::Error;
-use crate::history::{memo_text, payers};
+use crate::chain::history::{memo_text, payers};
+use crate::chain::watch::Incoming;
 use crate::text::clean_text;
-use crate::watch::Incoming;
 use serde_json::{Map, Value, json};
 use std::fmt::Display;
 use std::str::FromStr;

@@ -1,11 +1,12 @@
 //! Connects to a network, and remembers it for the next time.
 
 use super::Chain;
-use crate::account::Network;
-use crate::history::Cutoffs;
+use crate::chain::history::Cutoffs;
+use crate::codec::from_hex;
 use crate::host::Host;
 use crate::networks::is_disposable;
-use crate::rpc::{Refusal, View, from_hex};
+use crate::rpc::unproven::Network;
+use crate::rpc::{Refusal, View};
 use crate::{Client, Error, RpcFailure};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -33,7 +34,7 @@ pub struct Trust {
     /// Blocks that are known to be on the chain. A mainnet needs a recent one (T-1).
     ///
     /// A node whose chain ends below the newest one, or contradicts it, is not used. One that has pruned its block is,
-    /// with a warning to [`Host::notify`]; the default host prints that on standard error.
+    /// with a warning to [`Host::warn`]; the default host prints that on standard error.
     pub checkpoints: Vec<Checkpoint>,
     /// File that remembers the network and its latest validators. It is created at first use.
     pub file: Option<PathBuf>,

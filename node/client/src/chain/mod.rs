@@ -7,20 +7,39 @@
 //! receipt*, which ties a payment to one header. [`headers`] shows that this header is on the chain, usually without
 //! a call, because the validators that the wallet already trusts have signed it. Only a receipt for somebody else
 //! needs the whole path from genesis.
+//!
+//! | file | job |
+//! |---|---|
+//! | `connect`, `headers`, `receipts` | trust and proofs |
+//! | `balance`, `balance_cache` | the money of addresses, in the node's word |
+//! | `used_addresses` | the search for the addresses that a wallet has handed out |
+//! | `history/` | past payments |
+//! | `invoice`, `watch/` | the payments of a request, and each new one |
+//! | `sending` | a signed transaction, until its outcome is proven |
+//! | `halt_forecast` | bonds and withdrawals that would halt the chain |
 
+pub(crate) mod balance;
+pub(crate) mod balance_cache;
 mod connect;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod halt_forecast;
 mod headers;
+pub mod history;
+pub(crate) mod invoice;
 mod receipts;
+pub(crate) mod sending;
+pub(crate) mod used_addresses;
+pub mod watch;
 
 pub(crate) use connect::TRUST_FILE;
 pub use connect::Trust;
 
-use crate::account::{Network, network};
-use crate::history::Cutoffs;
+use crate::chain::history::Cutoffs;
 use crate::host::Host;
+use crate::rpc::unproven::{Network, network};
 use crate::rpc::{Presence, View};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Address, Client, Error, RpcFailure};
+use crate::{Address, Cause, Client, Error, RpcFailure};
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
@@ -33,9 +52,6 @@ use timecoin_protocol::trust::{Checkpoint, SignedHeader, TrustedSet};
 /// Age of its last block, beyond four block intervals, from which a node lags. It allows for clocks
 /// that differ.
 const LAG_MS_MAX: u64 = 120_000;
-
-/// Start of the reason why a node that has changed its network counts as unreachable.
-pub(crate) const REPLACED: &str = "it is on another network";
 
 /// A final transaction, and the facts of its proof.
 pub(crate) type Final = (TransactionBody, Proven);
@@ -199,7 +215,8 @@ impl Chain {
         if found == self.network.genesis_hash || is_removed(Safeguard::ProgressNetwork) {
             return Ok(());
         }
-        Err(RpcFailure::Unreachable { url: self.client.distrust(), why: format!("{REPLACED}, {found}") })
+        let why = format!("it is on another network, {found}");
+        Err(RpcFailure::Unusable { url: self.client.distrust(), why, cause: Cause::NetworkReplaced })
     }
 
     /// Returns the greatest age of a node's last block with which it does not lag, in milliseconds.
@@ -227,6 +244,6 @@ impl Chain {
 
     /// Blames the present node, and turns to the next one.
     pub(crate) fn unproven(&self, why: impl Display) -> Error {
-        Error::Unproven { url: self.client.distrust(), why: why.to_string() }
+        Error::Unproven { url: self.client.distrust(), why: why.to_string(), is_at_checkpoint: false }
     }
 }

@@ -1,16 +1,22 @@
 //! Fetches and checks receipts: short ones for this client, and whole ones for others (`SPEC.md` T-7).
 
 use super::{Chain, Final, Proof, locked};
-use crate::account::network;
+use crate::rpc::unproven::network;
 use crate::rpc::{Each, Presence, Refusal};
 use crate::{Error, RpcFailure};
 use std::sync::Arc;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::receipt::{Link, Proven, Receipt};
+use timecoin_protocol::receipt::{Link, Proven, Receipt, ReceiptError};
 use timecoin_protocol::trust::{Checkpoint, SignedHeader};
 
 impl Chain {
+    /// Blames the present node for a receipt that has failed its check, and turns to the next one.
+    fn bad_receipt(&self, error: &ReceiptError) -> Error {
+        let is_at_checkpoint = matches!(error, ReceiptError::OtherHistory(_));
+        Error::Unproven { url: self.client.distrust(), why: error.to_string(), is_at_checkpoint }
+    }
+
     /// Fetches and checks a receipt that can be handed to others. It begins at the block of height
     /// `checkpoint` if that is given. One that would be too long begins at its own block instead, which
     /// [`Proof::checkpoint`] then names.
@@ -73,7 +79,7 @@ impl Chain {
         }
         let checkpoint = anchor.map(|anchor| Checkpoint::of_header(&anchor.header));
         // The payment is proven. Other readers also need the headers before the last one intact.
-        receipt.check(&self.genesis, checkpoint.as_slice(), 0).map_err(|error| self.unproven(error))?;
+        receipt.check(&self.genesis, checkpoint.as_slice(), 0).map_err(|error| self.bad_receipt(&error))?;
         if checkpoint.is_none() {
             *locked(&self.issued_path) = path;
         }
@@ -162,7 +168,7 @@ impl Chain {
                 vec![Link { header: last.header, commit: last.commit, next_validators: Some(last.next_validators) }];
         }
         let proven =
-            short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.unproven(error))?;
+            short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.bad_receipt(&error))?;
         Ok((receipt, proven))
     }
 

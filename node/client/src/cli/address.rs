@@ -7,11 +7,10 @@ use super::source::WalletSource;
 use super::state::counter;
 use super::wallet_file::{WalletFile, exported, look_ahead, recognize_created};
 use crate::Error;
-use crate::balance::{ADDRESSES_MAX, GAP};
 use crate::exit::Exit;
+use crate::keys::{ADDRESSES_MAX, GAP, Keystore, UnlockedWallet, directory_of, link_target, replace_private};
 use crate::platform::lock_directory;
 use crate::system::System;
-use crate::wallet::{Keystore, UnlockedWallet, directory_of, link_target, replace_private};
 use clap::{Args, Subcommand};
 use serde_json::json;
 

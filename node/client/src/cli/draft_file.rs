@@ -2,8 +2,8 @@
 
 use super::output::{GOOD, Output, styled};
 use super::program::quoted;
+use crate::keys::{Draft, PrivateFileError, replace_private};
 use crate::text::{printable, read_text};
-use crate::wallet::{Draft, PrivateFileError, replace_private};
 use crate::{Error, Wallet};
 use serde_json::json;
 use std::path::Path;

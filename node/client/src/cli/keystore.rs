@@ -8,18 +8,17 @@ use super::succession::InheritArgs;
 use super::unfinished::move_wallet;
 use super::wallet_file::{NetworkName, WalletFile, exported, look_ahead, note_export, refuse_existing};
 use crate::Error;
-use crate::balance::ADDRESSES_MAX;
 use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
 use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
+use crate::keys::{
+    ACCOUNT, ADDRESSES_MAX, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target,
+    parse_public_key, path_text, replace_private,
+};
 use crate::networks::refuse_dev_wallet;
 use crate::platform::lock_directory;
 use crate::system::System;
 use crate::text::read_bytes;
-use crate::wallet::{
-    ACCOUNT, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target, parse_public_key, path_text,
-    replace_private,
-};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::fs::File;

@@ -5,8 +5,8 @@ mod balance;
 mod bonds;
 pub mod completions;
 mod definition;
+mod deliver;
 mod draft_file;
-mod give_up;
 mod group;
 mod history;
 mod keystore;
@@ -31,7 +31,6 @@ mod stop_list;
 mod succession;
 mod summary;
 mod terminal;
-mod tries;
 mod unfinished;
 mod voucher;
 mod wallet_file;
@@ -40,10 +39,6 @@ mod watch;
 // For the commands of `timed`.
 #[doc(hidden)]
 pub use {crate::platform::forbid_core_dumps, receipt::qr_code, terminal::confirm};
-
-// Released under this path.
-#[doc(hidden)]
-pub use crate::threads;
 
 use crate::Error;
 use crate::text::{clean_path, clean_text};
@@ -159,6 +154,9 @@ pub fn main() -> ExitCode {
     match result {
         Ok(code) => code,
         Err(error) => match error.hint() {
+            Some(remedy) if matches!(error, Error::Usage { .. }) => {
+                output.failure(&format!("{error}; {remedy}"), error.exit(), None)
+            }
             Some(step) if !output.json && !matches!(error, Error::Rpc(_)) => {
                 output.failure(&format!("{error}\nnext: {step}"), error.exit(), None)
             }
@@ -179,7 +177,7 @@ fn parse_from<T: Parser>(words: Vec<OsString>) -> T {
 
 /// Makes a command clean all its paths with [`clean_path`] and ignore empty environment variables.
 #[must_use]
-pub fn tidy(command: clap::Command) -> clap::Command {
+pub(crate) fn tidy(command: clap::Command) -> clap::Command {
     command.mut_subcommands(tidy).mut_args(|mut arg| {
         if arg.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
             arg = arg.value_parser(OsStringValueParser::new().try_map(clean_path));

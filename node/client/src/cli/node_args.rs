@@ -2,7 +2,8 @@
 
 use super::definition::Definition;
 use super::output::Output;
-use crate::rpc::{CALL_TIMEOUT, UNCHECKED};
+use crate::rpc::CALL_TIMEOUT;
+use crate::system::Notices;
 use crate::text::{clean_path, clean_text, printable};
 use crate::{Client, Error, Trust};
 use clap::Args;
@@ -65,8 +66,9 @@ impl NodeArgs {
         let cookies = self.cookie.iter().map(|file| Some(file.as_path())).chain(std::iter::repeat(None));
         let mut client = Client::with_nodes(list.split_whitespace().zip(cookies), wait)?;
         client.timeout = self.call_timeout.unwrap_or(client.timeout);
-        Ok(client
-            .notifying(move |text| if text.starts_with(UNCHECKED) { output.warn(text) } else { output.note(text) }))
+        let note = Box::new(move |text: &str| output.note(text));
+        let warn = Box::new(move |text: &str| output.warn(text));
+        Ok(client.notifying(Notices { note, warn }))
     }
 
     /// Returns the hash that `--genesis` names, and its genesis file if that is at hand.

@@ -2,7 +2,6 @@
 
 use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
 use super::draft_file::{DraftFile, Origin, is_bonded, read_draft, txids};
-use super::give_up::pays_order;
 use super::node_args::NodeArgs;
 use super::output::Output;
 use super::parts;
@@ -11,14 +10,15 @@ use super::source::WalletSource;
 use super::summary::{Summary, paying_group, signed_members};
 use super::terminal::{confirm, unconfirmed};
 use super::wallet_file::owners_of;
-use crate::balance::{ADDRESSES_MAX, GAP};
+use crate::chain::history::payers;
 use crate::exit::Exit;
-use crate::history::{date, payers};
 use crate::host::Host;
-use crate::journal::Author;
-use crate::payroll::{ListFiles, Progress};
+use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, GAP};
+use crate::payments::journal::Author;
+use crate::payments::payer::pays_order;
+use crate::payments::payroll::{ListFiles, Progress};
 use crate::system::System;
-use crate::wallet::{ACCOUNT, Draft};
+use crate::text::date;
 use crate::{Chain, Error, Wallet};
 use clap::Args;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Command output: human-readable text (colored on a terminal), or one JSON value.
 
-use crate::account::Network;
 use crate::exit::Exit;
+use crate::rpc::unproven::Network;
 use anstyle::{AnsiColor, Style};
 use serde_json::{Value, json};
 use std::fmt::Display;
@@ -46,7 +46,7 @@ pub fn print(line: &str) {
 }
 
 /// Prints a line on standard error, and ignores a failure.
-pub fn print_error(line: &str) {
+pub(crate) fn print_error(line: &str) {
     let _ = anstream::stderr().write_all(format!("{line}\n").as_bytes());
 }
 

@@ -4,14 +4,12 @@ use super::draft_file::{DRAFT_BYTES_MAX, DraftFile};
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
-use super::succession::refuse_id_of_other;
 use super::terminal::{confirm, is_interactive};
-use super::tries::{ANY_ORDER, Tries};
-use crate::order::Kind;
-use crate::payer::PayFailure;
-use crate::send::is_cancellation;
+use crate::chain::sending::is_cancellation;
+use crate::keys::{AmountError, BuildError, Draft, SelectionError, format_time, parse_amount};
+use crate::payments::order::Kind;
+use crate::payments::payer::{ANY_ORDER, PayFailure, Tries, refuse_id_of_other};
 use crate::text::clean_text;
-use crate::wallet::{AmountError, BuildError, Draft, SelectionError, format_time, parse_amount};
 use crate::{Balance, Earlier, Error, Observer, Order, Paid, Wallet};
 use clap::Args;
 use serde_json::json;
@@ -128,7 +126,7 @@ impl FeeArgs {
             let key = order.key();
             // The amount of a remainder is not fixed.
             tries.note(if order.rest { ANY_ORDER } else { &key });
-            refuse_id_of_other(wallet, id, |other| other == key, printer.output).await?;
+            refuse_id_of_other(wallet, id, |other| other == key, &|text| printer.output.warn(text)).await?;
         }
         if let Some(txid) = self.paid_by {
             wallet.adopt(&order, txid).await?;

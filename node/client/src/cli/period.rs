@@ -3,10 +3,10 @@
 //! A period includes its start and excludes its end, and a payment has the date of its block. Block times rise (B-5),
 //! so once a block has passed the end, the period can never change.
 
-use crate::history::{Entry, Extent, Query, Statement, date};
+use crate::chain::history::{Entry, Extent, Query, Statement};
 use crate::host::Stopwatch;
 use crate::rpc::LAG_WAIT;
-use crate::text::clean_text;
+use crate::text::{clean_text, date};
 use crate::{Chain, Error};
 use clap::Args;
 use std::time::{Duration, UNIX_EPOCH};

@@ -8,10 +8,9 @@ use crate::Error;
 use crate::Proof;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::exit::Exit;
-use crate::rpc::UNCHECKED;
+use crate::keys::{PrivateFileError, format_time};
 use crate::system::now_ms;
 use crate::text::{clean_path, clean_text, read_from, read_text};
-use crate::wallet::{PrivateFileError, format_time};
 use clap::Args;
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
@@ -153,7 +152,7 @@ impl VerifyArgs {
         if named.iter().any(|height| height.0 > 0)
             && !receipt.path.iter().any(|link| named.contains(&link.header.height))
         {
-            output.warn(&format!("{UNCHECKED}: the receipt does not contain its block"));
+            output.warn("the checkpoint was not checked: the receipt does not contain its block");
         }
         let payees: Vec<Value> = receipt
             .payment

@@ -6,7 +6,7 @@ use super::paying::{FeeArgs, Printer, amount, free_text};
 use super::receipt::qr_code;
 use super::source::WalletSource;
 use crate::exit::Exit;
-use crate::wallet::{PaymentRequest, format_time, read_address};
+use crate::keys::{PaymentRequest, format_time, read_address};
 use crate::{Chain, Error, Invoice, InvoiceState, Order};
 use clap::Args;
 use serde_json::json;

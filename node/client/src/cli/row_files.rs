@@ -1,9 +1,9 @@
 //! The rows of a list as CSV: with their txids, or for a further `send-many`.
 
-use crate::history::text_cell;
-use crate::payroll::Row;
+use crate::chain::history::text_cell;
+use crate::keys::{format_time, replace_private};
+use crate::payments::payroll::Row;
 use crate::text::read_bytes;
-use crate::wallet::{format_time, replace_private};
 use crate::{Chain, Error};
 use std::fs::File;
 use std::io::Read;

@@ -7,14 +7,16 @@ use super::paying::{FeeArgs, Printer, free_text};
 use super::row_files::{TxidsFile, memo_of};
 use super::source::WalletSource;
 use super::terminal::{confirm, unconfirmed};
-use crate::account::limits;
+use crate::chain::history::is_spoiled;
 use crate::exit::Exit;
-use crate::history::is_spoiled;
-use crate::payroll::{ID_BYTES_MAX, ListFiles, Payroll, Progress, Row};
+use crate::keys::{AmountError, PAYEES_MAX, format_time};
+use crate::payments::payroll::{ID_BYTES_MAX, ListFiles, Payroll, Progress, Row};
+use crate::payments::spreadsheet::{Columns, PayeeList, PayeesError, read_list};
+use crate::rpc::unproven::limits;
 use crate::text::{clean_text, decode, printable, read_bytes_within};
-use crate::wallet::{AmountError, Columns, PAYEES_MAX, PayeeList, PayeesError, format_time, read_list};
 use crate::{Chain, Error, Order, Wallet};
 use clap::Args;
+use encoding_rs::WINDOWS_1252;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -90,10 +92,11 @@ impl SendManyArgs {
     }
 
     async fn read(&self, bytes: &[u8], chain: &Chain) -> Result<Given, Error> {
-        // Excel saves CSV in a legacy encoding. Addresses and amounts are ASCII in all of them.
+        // Excel saves CSV in a legacy encoding. Addresses and amounts are ASCII in all of them, but a € or £ that was
+        // merely replaced would no longer stop a list in another currency.
         let unicode = decode(bytes);
         let is_legacy = unicode.is_err();
-        let text = unicode.unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect::<String>().into());
+        let text = unicode.unwrap_or_else(|_| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned().into());
         let bytes_max = match self.memo_column() {
             Some(_) => limits(&chain.client().chain_info().await?).memo_bytes_max,
             None => 0,
@@ -227,7 +230,9 @@ impl SendManyArgs {
         let has_memos = self.memo_column().is_some();
         let cells = |row: &Row| {
             let mut cells = vec![chain.address(&row.to), format_time(row.amount)];
-            cells.extend(has_memos.then(|| printable(&row.memo)));
+            if has_memos {
+                cells.push(printable(&row.memo));
+            }
             cells.push(if counts.get(&row.to) > Some(&1) { "listed more than once" } else { "" }.to_owned());
             cells
         };

@@ -8,10 +8,10 @@
 
 use super::output::Output;
 use super::summary::{Summary, paying_group, signed_members};
-use crate::history::payers;
+use crate::chain::history::payers;
 use crate::host::Task;
+use crate::keys::Draft;
 use crate::text::quoted;
-use crate::wallet::Draft;
 use crate::{Error, Signer};
 use futures::future::{Either, select};
 use std::collections::BTreeMap;

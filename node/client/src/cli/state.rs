@@ -2,8 +2,8 @@
 
 use crate::Error;
 use crate::chain::TRUST_FILE;
+use crate::chain::used_addresses::Counter;
 use crate::platform::{create_private_directory, open_lock_file, temporary_directory};
-use crate::search::Counter;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::Owner;
 

@@ -6,9 +6,9 @@
 use super::draft_file::is_bonded;
 use super::output::{Output, table};
 use crate::Error;
-use crate::history::memo_text;
+use crate::chain::history::memo_text;
+use crate::keys::{Draft, format_time};
 use crate::text::printable;
-use crate::wallet::{Draft, format_time};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};

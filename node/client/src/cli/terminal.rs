@@ -1,9 +1,9 @@
 //! Prompts for secrets without echo. Never prompts without a terminal.
 
 use crate::Error;
+use crate::keys::{Keystore, KeystoreError, Phrase, UnlockedWallet};
 use crate::platform::{CTRL_C, without_echo};
 use crate::text::{decode, read_bytes, read_text};
-use crate::wallet::{Keystore, KeystoreError, Phrase, UnlockedWallet};
 use std::fs::File;
 use std::io::{BufRead, IsTerminal, Write, stderr, stdin};
 use std::path::Path;

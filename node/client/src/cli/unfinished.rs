@@ -1,17 +1,20 @@
 //! `time-cli unfinished`, `cancel` and `wallet move`.
 
 use super::draft_file::DraftFile;
-use super::give_up::HeldId;
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled, table};
 use super::paying::id;
 use super::source::WalletSource;
 use super::stop_list;
+use crate::chain::history::memo_text;
 use crate::exit::Exit;
-use crate::history::{date, memo_text};
-use crate::text::printable;
-use crate::wallet::format_time;
-use crate::{Chain, Error, Stage, Unfinished, Wallet};
+use crate::keys::format_time;
+use crate::payments::journal::Stage;
+use crate::payments::payer::HeldId;
+use crate::payments::payer::Unfinished;
+use crate::payments::payroll::find_list;
+use crate::text::{date, printable};
+use crate::{Chain, Error, Wallet};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -149,7 +152,7 @@ impl CancelArgs {
 
     async fn forget(&self, wallet: &Wallet, output: Output) -> Result<(), Error> {
         let id = self.id.as_deref().unwrap_or_default();
-        let txid = match stop_list::find(wallet, self.id.as_deref(), None).await? {
+        let txid = match find_list(wallet, self.id.as_deref(), None).await? {
             Some(mut list) => list.next().await?.and_then(|next| next.latest),
             None => self.payment(wallet).await?,
         };
@@ -165,7 +168,7 @@ impl CancelArgs {
     }
 
     async fn cancel(&self, wallet: &Wallet, file: Option<DraftFile<'_>>, output: Output) -> Result<(), Error> {
-        if let Some(list) = stop_list::find(wallet, self.id.as_deref(), self.txid).await? {
+        if let Some(list) = find_list(wallet, self.id.as_deref(), self.txid).await? {
             let stop = async |txid| self.stop(wallet, txid).await;
             return Box::pin(stop_list::cancel(list, file, self.fee_rate, stop, output)).await;
         }
@@ -182,7 +185,7 @@ impl CancelArgs {
             }
         };
         if let Some(held) = held {
-            held.ensure_unpaid(false, output).await?;
+            held.ensure_unpaid(false, &|text| output.warn(text)).await?;
         }
         output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), || {
             let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));

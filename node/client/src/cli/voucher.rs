@@ -5,9 +5,9 @@ use super::output::Output;
 use super::paying::{amount, id};
 use super::receipt::qr_code;
 use super::source::WalletSource;
-use super::succession::refuse_id_of_other;
 use crate::exit::Exit;
-use crate::wallet::{AmountError, Voucher, format_time, read_page_url};
+use crate::keys::{AmountError, Voucher, format_time, read_page_url};
+use crate::payments::payer::refuse_id_of_other;
 use crate::{Error, Order, Wallet};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -78,11 +78,11 @@ impl CreateArgs {
         let voucher = wallet.voucher(&self.name)?;
         let dust = Amount(timecoin_protocol::bounds::DUST_UNITS);
         if self.amount < dust {
-            return Err(crate::wallet::BuildError::Dust(self.amount).into());
+            return Err(crate::keys::BuildError::Dust(self.amount).into());
         }
         let gross = self.amount.checked_add(Voucher::FEE).ok_or(AmountError::TooLarge)?;
         let order = Order::new(voucher.owner(), gross).with_memo("voucher").with_id(self.id());
-        refuse_id_of_other(wallet, &self.id(), |_| false, output).await?;
+        refuse_id_of_other(wallet, &self.id(), |_| false, &|text| output.warn(text)).await?;
         let (txid, is_earlier) = match wallet.pay(&order).await {
             Ok(paid) => (paid.txid, paid.earlier),
             // No other order pays this address.

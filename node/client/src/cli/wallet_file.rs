@@ -2,11 +2,12 @@
 
 use super::state::{State, counter};
 use crate::Error;
-use crate::balance::{ADDRESSES_MAX, GAP};
+use crate::chain::used_addresses::BIRTH;
 use crate::host::Host;
-use crate::search::BIRTH;
+use crate::keys::{
+    ACCOUNT, ADDRESSES_MAX, GAP, Keystore, KeystoreError, UnlockedWallet, WatchOnly, read_address, replace_private,
+};
 use crate::text::read_text;
-use crate::wallet::{ACCOUNT, Keystore, KeystoreError, UnlockedWallet, WatchOnly, read_address, replace_private};
 use clap::ValueEnum;
 use serde_json::json;
 use std::path::Path;
@@ -46,7 +47,7 @@ impl From<NetworkName> for NetworkKind {
 pub(super) fn refuse_existing(file: &Path) -> Result<(), Error> {
     // Fail before prompting for a passphrase. The write checks this again.
     if file.exists() {
-        return Err(crate::wallet::PrivateFileError::Exists(file.to_owned()).into());
+        return Err(crate::keys::PrivateFileError::Exists(file.to_owned()).into());
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! `time-cli watch`.
 
+use super::deliver::Receiver;
 use super::node_args::NodeArgs;
 use super::output::Output;
 use super::search::{LiveAddresses, NEEDS_PASSPHRASE};
@@ -7,12 +8,11 @@ use super::source::{Connected, Keys, WalletSource};
 use super::state::counter;
 use super::wallet_file::{WalletFile, look_ahead, owners_of, recognize_created};
 use crate::Error;
-use crate::balance::ADDRESSES_MAX;
+use crate::chain::watch::signature::new_secret;
+use crate::chain::watch::{Incoming, Watcher};
 use crate::exit::Exit;
+use crate::keys::{ADDRESSES_MAX, PrivateFileError, create_private, directory_of, read_address};
 use crate::text::clean_text;
-use crate::wallet::{PrivateFileError, create_private, directory_of, read_address};
-use crate::watch::signature::new_secret;
-use crate::watch::{Incoming, Receiver, Watcher};
 use clap::Args;
 use serde_json::json;
 use std::ffi::{OsStr, OsString};

@@ -24,6 +24,11 @@ pub(crate) struct Permissions {
     pub(crate) has_pod_group: bool,
 }
 
+/// Creates the state directory of a wallet that was given none. It is removed when it is dropped.
+pub(crate) fn temporary_state() -> Result<tempfile::TempDir, crate::Error> {
+    tempfile::tempdir().map_err(crate::Error::io("write to", std::env::temp_dir()))
+}
+
 /// Makes the creation, renaming or removal of files in a directory survive a power failure.
 ///
 /// # Errors

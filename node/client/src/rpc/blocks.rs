@@ -2,7 +2,7 @@
 
 use super::client::INFO;
 use super::{ChainInfo, Client, RpcFailure, View, decoded};
-use crate::wallet::read_page_url;
+use crate::keys::read_page_url;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use timecoin_api as api;

@@ -1,12 +1,12 @@
-//! The errors of RPC calls, with advice for the user.
+//! The errors of RPC calls.
 
 use crate::exit::Exit;
-use crate::text::printable;
 use serde_json::Value;
 use std::path::PathBuf;
 
 /// An error from an RPC call.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RpcFailure {
     /// The node does not answer.
     #[error("no node answers at {url}: {why}")]
@@ -15,6 +15,16 @@ pub enum RpcFailure {
         url: String,
         /// The transport error.
         why: String,
+    },
+    /// The node counts as [unreachable](Self::Unreachable), for a cause that callers tell apart.
+    #[error("no node answers at {url}: {why}")]
+    Unusable {
+        /// URL of the node.
+        url: String,
+        /// The cause, for people.
+        why: String,
+        /// The cause, for programs.
+        cause: Cause,
     },
     /// The cookie file does not exist. A node writes it when it starts.
     #[error("there is no cookie file {}", .0.display())]
@@ -59,6 +69,24 @@ pub enum RpcFailure {
     Outdated,
 }
 
+/// The cause of [`RpcFailure::Unusable`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The server's certificate is not accepted.
+    Certificate,
+    /// The port of an `https` URL does not speak TLS.
+    NoTls,
+    /// The environment names a proxy, which has failed too or could not be tried.
+    Proxy,
+    /// The server has answered with this HTTP status.
+    Status(u16),
+    /// The node's chain does not show the caller's checkpoint. Either of the two may be wrong.
+    Checkpoint,
+    /// The node has changed its network since the connection began.
+    NetworkReplaced,
+}
+
 /// An error returned by the node.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message} (code {code})")]
@@ -94,54 +122,9 @@ impl RpcFailure {
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
-            Self::Unreachable { .. } | Self::NoCookie(_) => Exit::Unreachable,
+            Self::Unreachable { .. } | Self::Unusable { .. } | Self::NoCookie(_) => Exit::Unreachable,
             Self::Url { .. } | Self::Access { .. } | Self::Forbidden { .. } => Exit::Usage,
             Self::Refused(_) | Self::Answer { .. } | Self::Outdated => Exit::Runtime,
         }
-    }
-
-    /// Returns advice for the user, if there is any.
-    #[must_use]
-    pub fn hint(&self) -> Option<String> {
-        match self {
-            Self::Unreachable { why, .. } => Some(transport_hint(why).to_owned()),
-            Self::NoCookie(_) => {
-                Some("a node writes it when it starts: is it running, with this data directory?".to_owned())
-            }
-            Self::Access { .. } => Some(
-                "give the node's cookie file with --cookie DATA_DIR/rpc.cookie; it changes at each start. A node \
-                 reads its rpc.credentials_file only when it starts"
-                    .to_owned(),
-            ),
-            Self::Refused(rejection) => rejection.data.get("hint").and_then(Value::as_str).map(printable),
-            Self::Url { .. } | Self::Forbidden { .. } | Self::Answer { .. } | Self::Outdated => None,
-        }
-    }
-}
-
-/// Returns advice if a node has failed at the user's checkpoint. Either of the two may be wrong.
-pub(crate) fn checkpoint_hint(why: &str) -> Option<&'static str> {
-    why.contains("the checkpoint").then_some(
-        "check --trust or TIME_CLI_TRUST, and the node's warnings in `time-cli getblockchaininfo`; or ask another node \
-         with --rpc",
-    )
-}
-
-/// Returns the advice for a transport error. The released [`RpcFailure`] holds only its text.
-fn transport_hint(why: &str) -> &'static str {
-    if why.to_ascii_lowercase().contains("certificate") {
-        "check the host name; for a certificate of a private authority, name its root in SSL_CERT_FILE"
-    } else if let Some(hint) = checkpoint_hint(why) {
-        hint
-    } else if why.contains("corrupt message") {
-        "this port does not speak TLS; try http://"
-    } else if why.contains("(HTTP status 429)") {
-        "the node limits its clients; try again later, or use another node"
-    } else if ["(HTTP status 3", "(HTTP status 404", "(HTTP status 405"].iter().any(|status| why.contains(status)) {
-        "this URL serves no JSON-RPC; check its port and its path, such as /rpc"
-    } else if cfg!(not(target_family = "wasm")) && why.contains("the proxy ") {
-        "if the node needs a proxy, check https_proxy, http_proxy or all_proxy; if not, check that the node is running"
-    } else {
-        "is the node running, and is this its rpc.listen or rpc.public_listen?"
     }
 }

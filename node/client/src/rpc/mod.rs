@@ -9,6 +9,7 @@
 //! | `answers` | the fields that are read |
 //! | `client/` | the transport: failover, rate limits, batches, and repeats for nodes that lag |
 //! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators` | the calls |
+//! | `unproven` | calls that other crates make too, to read coins and to wait without a proof |
 //!
 //! # Invariants
 //!
@@ -25,26 +26,26 @@ mod money;
 mod refusal;
 mod sending;
 mod transactions;
+pub mod unproven;
 #[cfg(not(target_family = "wasm"))]
 mod validators;
 
 pub(crate) use answers::{ChainInfo, History, HistoryEntry, ListedOutput};
 pub(crate) use blocks::CommittedHeader;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use client::CALL_TIMEOUT;
 pub use client::Client;
 pub(crate) use client::{Backoff, LAG_WAIT, View};
-#[cfg(not(target_family = "wasm"))]
-pub(crate) use client::{CALL_TIMEOUT, UNCHECKED};
-pub(crate) use failure::checkpoint_hint;
-pub use failure::{Rejection, RpcFailure};
+pub use failure::{Cause, Rejection, RpcFailure};
 pub(crate) use history::{ADDRESSES_PER_CALL, PageRequest, Tip, prefix};
+pub use money::Balance;
+pub(crate) use money::Survey;
 pub(crate) use refusal::Refusal;
 pub(crate) use sending::{Obstacle, Sent};
 pub(crate) use transactions::Presence;
 
-use timecoin_protocol::codec::{Decode, Encode, decode_file};
-
-/// Size of the largest record, in bytes. A genesis description is shorter than its file, which nodes limit to this.
-const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
+use crate::codec::from_hex;
+use timecoin_protocol::codec::{Decode, Encode};
 
 /// The methods that begin and end a subscription to an address.
 #[cfg(not(target_family = "wasm"))]
@@ -52,11 +53,6 @@ pub(crate) const ADDRESS_SUBSCRIPTION: (&str, &str) = ("subscribeaddress", "unsu
 
 /// The results of the calls in a batch, in order.
 pub(crate) type Each<T> = Vec<Result<T, RpcFailure>>;
-
-/// Decodes canonical bytes in hexadecimal.
-pub(crate) fn from_hex<T: Encode + Decode<()>>(text: &str) -> Option<T> {
-    decode_file(&hex::decode(text).ok()?, RECORD_BYTES_MAX).ok()
-}
 
 /// Decodes canonical bytes in the answer to `method`.
 fn decoded<T: Encode + Decode<()>>(method: &'static str, hex: &str) -> Result<T, RpcFailure> {

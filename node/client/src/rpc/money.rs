@@ -1,8 +1,8 @@
 //! Calls about the money of addresses, and about fees.
 
 use super::{Client, Each, ListedOutput, RpcFailure, View};
-use crate::account::Unspent;
-use crate::balance::{Balance, Survey};
+use crate::rpc::unproven::Unspent;
+use serde::Serialize;
 use serde_json::json;
 use timecoin_api::{BalanceSum, PoolInfo};
 use timecoin_protocol::transaction::Input;
@@ -11,6 +11,74 @@ const UNSPENT: &str = "listunspent";
 const POOL: &str = "getmempoolinfo";
 /// Number of addresses in one call of `sumbalances`. They fit a request to a public endpoint.
 const ADDRESSES_PER_SUM: usize = 800;
+
+/// The summed balances of several addresses, in units.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Balance {
+    /// Money that can be spent now.
+    pub spendable: u64,
+    #[serde(skip)]
+    pub(crate) settled: u64,
+    /// Incoming money that is not final yet.
+    pub pending: u64,
+    /// Money in bonds.
+    pub bonded: u64,
+    /// Money in withdrawn bonds that are still locked.
+    pub unbonding: u64,
+    /// First height at which all unbonding outputs can be spent.
+    pub unbonding_until: Option<u64>,
+    /// Unpaid validator rewards.
+    pub rewards: u64,
+    /// Height of the first block that can pay the rewards.
+    pub rewards_from: Option<u64>,
+    /// Money of a group that the network's rules do not let it spend yet.
+    pub frozen: u64,
+    /// Whether the node knows the latest payments.
+    pub current: bool,
+}
+
+impl Balance {
+    /// Returns the money after all final transactions, with bonds.
+    #[must_use]
+    pub const fn total(self) -> u64 {
+        self.settled.saturating_add(self.bonded).saturating_add(self.unbonding)
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+
+    pub(crate) fn plus(self, other: timecoin_api::Balance) -> Self {
+        Self {
+            spendable: self.spendable.saturating_add(other.spendable.units()),
+            settled: self.settled.saturating_add(other.settled.units()),
+            pending: self.pending.saturating_add(other.pending.units()),
+            bonded: self.bonded.saturating_add(other.bonded.units()),
+            unbonding: self.unbonding.saturating_add(other.unbonding.units()),
+            unbonding_until: self.unbonding_until.max(other.unbonding_until),
+            rewards: self.rewards.saturating_add(other.rewards.units()),
+            rewards_from: self.rewards_from.max(other.rewards_from),
+            ..self
+        }
+    }
+}
+
+/// A node's statement about a list of addresses.
+#[derive(Clone, Debug)]
+pub(crate) struct Survey {
+    pub(crate) balance: Balance,
+    /// The spendable units of each address, or `None` if it has no money of any kind.
+    pub(crate) spendable: Vec<Option<u64>>,
+    /// The lowest tip that a part was read at.
+    pub(crate) height: u64,
+    /// Number of addresses up to and including the last one that has been used.
+    pub(crate) used: usize,
+    /// The first block whose transactions the node knows, if it says. An address that was emptied before that block
+    /// looks unused, so `used` may be too low.
+    pub(crate) known_from: Option<u64>,
+    pub(crate) view: View,
+}
 
 impl Client {
     /// Returns the minimum fee rate, in units per byte.

@@ -1,6 +1,6 @@
 //! The kinds of a node's refusals.
 
-use super::{Rejection, RpcFailure};
+use super::{Cause, Rejection, RpcFailure};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -78,12 +78,12 @@ impl Rejection {
 
 impl RpcFailure {
     /// Returns whether a method may be too new for the node, or for a gateway that lets only known methods pass. Such a
-    /// gateway may answer with any error. The released variants hold an HTTP status only in their text.
+    /// gateway may answer with any error.
     pub(super) fn may_lack_method(&self) -> bool {
         match self {
             Self::Refused(rejection) => !matches!(rejection.refusal(), Refusal::RateLimited { .. }),
             Self::Access { .. } | Self::Forbidden { .. } => true,
-            Self::Unreachable { why, .. } => why.contains("(HTTP status ") && !why.ends_with("(HTTP status 429)"),
+            Self::Unusable { cause: Cause::Status(status), .. } => *status != 429,
             _ => false,
         }
     }

@@ -2,8 +2,8 @@
 
 use super::{Client, Refusal, RpcFailure};
 use crate::error::missing;
+use crate::keys::fee_limit;
 use crate::text::printable;
-use crate::wallet::fee_limit;
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;

@@ -7,7 +7,7 @@ use super::host::Process;
 use super::ledger::{Ledger, TIME, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::World;
-use crate::wallet::Draft;
+use crate::keys::Draft;
 use crate::{Chain, Error, Order, Trust, Wallet};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
@@ -106,7 +106,9 @@ impl Payout<'_> {
         let mut draft = self.read(file);
         draft.sign(&self.team.keys[member..=member]);
         let copy = std::mem::replace(&mut self.files[file], draft.to_string());
-        self.files.extend(self.world.state().mishap("a draft was copied", 3).then_some(copy));
+        if self.world.state().mishap("a draft was copied", 3) {
+            self.files.push(copy);
+        }
     }
 
     async fn submit(&mut self, file: usize) {

@@ -3,7 +3,7 @@
 use super::node::{self, Mode};
 use super::world::World;
 use crate::host::{Claim, Host, Reply, Task};
-use crate::payer::SALTS;
+use crate::payments::payer::SALTS;
 use crate::{Client, Error, RpcFailure};
 use futures::future::{Either, select};
 use std::collections::BTreeSet;

@@ -154,7 +154,7 @@ impl Ledger {
     /// Pays a reward. Unlike a real one, it is final before its block.
     pub fn reward(&mut self, output: Output, now_ms: u64) {
         let body = TransactionBody { outputs: vec![output], ..Self::coinbase(self.finals.len() as u64) };
-        self.finalize(crate::wallet::unsigned(body), now_ms);
+        self.finalize(crate::keys::unsigned(body), now_ms);
     }
 
     /// Makes a transaction final, unless it is invalid or a coin of it is spent.
@@ -184,7 +184,7 @@ impl Ledger {
         let outputs = vec![pay(to, units), pay(customer, input.amount.units() - units - 11_000)];
         let body =
             TransactionBody { inputs: vec![input], outputs, memo: memo.into(), signers: vec![CUSTOMER.public()] };
-        let transaction = crate::wallet::unsigned(body);
+        let transaction = crate::keys::unsigned(body);
         let txid = transaction.txid();
         self.finalize(transaction, now_ms);
         txid

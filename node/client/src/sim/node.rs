@@ -2,9 +2,9 @@
 
 use super::ledger::{Final, IN_POOL, Ledger, validator_of};
 use super::world::{State, World};
-use crate::history::paid_to;
+use crate::chain::history::paid_to;
+use crate::codec::from_hex;
 use crate::host::Reply;
-use crate::rpc::from_hex;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;

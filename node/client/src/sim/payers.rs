@@ -3,7 +3,7 @@
 use super::host::Process;
 use super::ledger::{IN_POOL, KEYS, TIME, own};
 use super::world::World;
-use crate::wallet::Payment;
+use crate::keys::Payment;
 use crate::{Chain, Error, Observer, Order, Paid, Trust, Wallet};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -174,13 +174,15 @@ impl Wish {
                 cancel(world, |_| Some(txid)).await;
                 false
             }
-            Some(Err(error @ (Error::IdInUse(_) | Error::Input(_) | Error::File(_)))) => {
+            Some(Err(error @ (Error::IdInUse(_) | Error::Input(_) | Error::Usage { .. } | Error::File(_)))) => {
                 world.check(false, || format!("{self:?} failed: {error}"));
                 false
             }
             _ if matches!(self.kind, Kind::Plain | Kind::Draft) && world.state().mishap("cancel tried", 4) => {
                 let is_cancelled = cancel(world, |(txid, memo)| (memo == self.memo.as_bytes()).then_some(txid)).await;
-                books.borrow_mut().cancelled.extend(is_cancelled.then(|| self.memo.clone()));
+                if is_cancelled {
+                    books.borrow_mut().cancelled.push(self.memo.clone());
+                }
                 is_cancelled
             }
             _ => false,

@@ -2,7 +2,7 @@
 //!
 //! The shop has swept its deposits, so only those blocks show which addresses it has handed out. Its customers then pay
 //! again. The watcher must report each deposit, and the balance must be the ledger's. The wallet is large enough to
-//! ask only about its [active](crate::funded) addresses.
+//! ask only about its [active](crate::chain::balance_cache) addresses.
 //!
 //! The sweep was a payout with an id, which the restored wallet repeats. It must stop or warn, whatever state it has come
 //! from, and whichever nodes it has searched at. And as long as nothing fails, only one of its commands may ask about all
@@ -12,11 +12,10 @@ use super::host::Process;
 use super::ledger::{CUSTOMER, IN_POOL, KEYS, Ledger, TIME, own, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::{State, World};
-use crate::balance::ADDRESSES_MAX;
-use crate::funded::Recheck;
-use crate::search::Counter;
-use crate::wallet::unsigned;
-use crate::watch::{Incoming, Watcher};
+use crate::chain::balance_cache::Recheck;
+use crate::chain::used_addresses::Counter;
+use crate::chain::watch::{Incoming, Watcher};
+use crate::keys::{ADDRESSES_MAX, unsigned};
 use crate::{Chain, Error, Observer, Order, Trust, Wallet};
 use futures::future::{join, select};
 use std::cell::RefCell;

@@ -68,8 +68,10 @@ impl Scenario {
         world.state().has_gateway = has_gateway;
         let shop = Shop::new(world);
         if world.one_in(8) {
-            // The watcher's progress stems from an earlier network.
-            (0..200).for_each(|height| world.state().ledger.advance(START_MS - 1_000_000 + height * 1_000));
+            // The watcher's progress stems from an earlier network. If that was far longer than the new one, the watcher
+            // would notice by the height alone, so some are short.
+            let blocks = if has_gateway { 200 } else { 100 };
+            (0..blocks).for_each(|height| world.state().ledger.advance(START_MS - 1_000_000 + height * 1_000));
             shop.watch(1_500).await;
         }
         let others = [pay(own(FAR), FAR_UNITS), pay(Owner::from(&CUSTOMER.public()), 10_000 * TIME)];
@@ -258,7 +260,9 @@ impl Scenario {
             if wish.kind == Kind::Internal {
                 let now_ms = self.world.state().now_ms();
                 let txid = self.world.state().ledger.income(own(0), 50 * TIME, "funds", now_ms);
-                self.shop.expected.borrow_mut().extend(self.shop.follows_wallet.then_some((txid, 50 * TIME)));
+                if self.shop.follows_wallet {
+                    self.shop.expected.borrow_mut().insert(txid, 50 * TIME);
+                }
                 // A wallet that does not see these funds yet rightly falls back on the coins of its payee.
                 self.world.sleep_ms(2 * LAG_MS_MAX).await;
             }

@@ -6,11 +6,12 @@ use super::ledger::{CUSTOMER, KEYS, Ledger, TIME, own, pay};
 use super::node::{Mode, Node};
 use super::shop::{FAR, FAR_UNITS};
 use super::world::World;
-use crate::history::{Extent, Query};
+use crate::chain::history::{Extent, Query};
 use crate::{Chain, Error, Order, Trust, Wallet};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::transaction::Transaction;
 
 fn honest() -> Node {
     Node { first_block: 1, inputs_max: 256, ..Node::default() }
@@ -55,7 +56,7 @@ fn a_payment_that_is_sent_again_after_a_kill_at_any_step_counts_as_earlier() {
                 let work = async {
                     let chain = Chain::connect(process.client(), Trust::default()).await?;
                     let wallet = Wallet::new(chain, KEYS[..1].to_vec(), Some("state".as_ref()))?;
-                    wallet.pay_with(&order, |attempt| sent = Some(attempt.txid())).await
+                    wallet.pay_observed(&order, &mut |attempt: &Transaction| sent = Some(attempt.txid())).await
                 };
                 (process.run(60_000, work).await, sent)
             };

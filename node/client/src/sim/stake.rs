@@ -7,8 +7,8 @@ use super::host::Process;
 use super::ledger::{CUSTOMER, IN_POOL, KEYS, Ledger, TIME, own, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::{State, World};
-use crate::history::{Extent, Kind, Movement, Query, Statement};
-use crate::watch::{Incoming, Watcher};
+use crate::chain::history::{Extent, Kind, Movement, Query, Statement};
+use crate::chain::watch::{Incoming, Watcher};
 use crate::{Chain, Trust};
 use futures::future::{join, select};
 use std::cell::RefCell;
@@ -103,7 +103,7 @@ fn act(state: &mut State) {
     };
     signers.sort();
     let body = TransactionBody { inputs: vec![input], outputs, memo: Vec::new(), signers };
-    state.ledger.finalize(crate::wallet::unsigned(body), now_ms);
+    state.ledger.finalize(crate::keys::unsigned(body), now_ms);
 }
 
 /// Returns the first block of a period, and the first one after it.

@@ -5,7 +5,7 @@ use super::route::{Route, Routes};
 use super::{Sender, tunnel};
 use crate::host::Reply;
 use crate::text::{clean_text, printable, seconds};
-use crate::{Rejection, RpcFailure};
+use crate::{Cause, Rejection, RpcFailure};
 use jsonrpsee::core::{BoxError, ClientError};
 use jsonrpsee::ws_client::{HeaderMap, HeaderValue, PingConfig, WsClient, WsClientBuilder};
 use rustls::crypto::CryptoProvider;
@@ -75,6 +75,20 @@ fn retry_after<B>(response: &Response<B>) -> Option<Duration> {
     text.parse().ok().map(Duration::from_secs).or_else(date)
 }
 
+/// Returns the fault of TLS in an error, if a user can mend it.
+fn tls_fault(error: &ureq::Error) -> Option<Cause> {
+    let error = match error {
+        ureq::Error::Rustls(error) => error,
+        ureq::Error::Io(error) => error.get_ref()?.downcast_ref()?,
+        _ => return None,
+    };
+    match error {
+        rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented => Some(Cause::Certificate),
+        rustls::Error::InvalidMessage(_) => Some(Cause::NoTls),
+        _ => None,
+    }
+}
+
 /// Returns a URL, valid or not, without its user and password.
 fn without_password(url: &str) -> String {
     let Some((before, host)) = url.rsplit_once('@') else { return url.to_owned() };
@@ -111,9 +125,21 @@ impl Endpoint {
         RpcFailure::Unreachable { url: self.url.clone(), why: printable(why.to_string().trim_start_matches("io: ")) }
     }
 
+    /// Returns the failure of all routes. `tls` is the fault of TLS on one of them.
+    fn exhausted(&self, failures: &[(Route, String)], tls: Option<Cause>) -> RpcFailure {
+        let why = printable(self.routes.explain(failures).trim_start_matches("io: "));
+        let url = self.url.clone();
+        match tls {
+            Some(cause) => RpcFailure::Unusable { url, why, cause },
+            None if self.routes.involves_proxy(failures) => RpcFailure::Unusable { url, why, cause: Cause::Proxy },
+            None => RpcFailure::Unreachable { url, why },
+        }
+    }
+
     /// Sends a request and blocks until it is answered.
     pub(super) fn post(&self, request: &str, timeout: Duration) -> Result<Reply, RpcFailure> {
         let mut failures = Vec::new();
+        let mut tls = None;
         for &route in self.routes.order() {
             match self.post_by(route, request, timeout)? {
                 Ok(reply) => {
@@ -127,6 +153,9 @@ impl Endpoint {
                         _ => error.to_string(),
                     };
                     failures.push((route, why));
+                    if tls != Some(Cause::Certificate) {
+                        tls = tls_fault(&error).or(tls);
+                    }
                     // Another route mends neither a node that hangs nor an answer that is too long.
                     if route != Route::Proxy
                         && matches!(error, ureq::Error::Timeout(Timeout::Global) | ureq::Error::BodyExceedsLimit(_))
@@ -137,7 +166,7 @@ impl Endpoint {
             }
         }
         self.routes.remember(None);
-        Err(self.unreachable(self.routes.explain(&failures)))
+        Err(self.exhausted(&failures, tls))
     }
 
     /// Sends a request by one route. The outer error is that of the cookie file.
@@ -212,7 +241,7 @@ impl Endpoint {
                 Err(elapsed) => failures.push((route, elapsed.to_string())),
             }
         }
-        Err(self.unreachable(self.routes.explain(&failures)))
+        Err(self.exhausted(&failures, None))
     }
 
     async fn socket_by(
@@ -279,6 +308,14 @@ mod tests {
             let failure = client.call("getblockcount", json!([])).await.unwrap_err();
             assert!(failure.hint().unwrap().contains(advice), "{failure}");
         }
+    }
+
+    #[test]
+    fn a_refused_certificate_is_told_from_other_faults() {
+        let refused = || rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
+        assert_eq!(tls_fault(&refused().into()), Some(Cause::Certificate));
+        assert_eq!(tls_fault(&std::io::Error::other(refused()).into()), Some(Cause::Certificate));
+        assert_eq!(tls_fault(&std::io::Error::other("certificate").into()), None);
     }
 
     #[test]

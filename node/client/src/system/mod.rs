@@ -16,8 +16,8 @@ pub(crate) use sender::Sender;
 pub(crate) use {endpoint::tls_provider, proxy::parse as parse_proxy};
 
 use crate::host::{Claim, Host, News, Reply, Task};
+use crate::keys::{PaymentRequest, UnlockedWallet, link_target};
 use crate::rpc::{ADDRESS_SUBSCRIPTION, CALL_TIMEOUT};
-use crate::wallet::{PaymentRequest, UnlockedWallet, link_target};
 use crate::{Chain, Client, Error, Invoice, RpcFailure, Wallet};
 use endpoint::Endpoint;
 use jsonrpsee::core::ClientError;
@@ -43,14 +43,18 @@ pub(crate) fn now_ms() -> u64 {
     u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
-type Notify = Box<dyn Fn(&str) + Send + Sync>;
+/// The functions that show a host's texts to the user.
+pub(crate) struct Notices {
+    pub(crate) note: Box<dyn Fn(&str) + Send + Sync>,
+    pub(crate) warn: Box<dyn Fn(&str) + Send + Sync>,
+}
 
 /// HTTP, files and the clocks of this machine.
 pub(crate) struct System {
     nodes: Vec<Arc<Endpoint>>,
     storage: Storage,
     started: Instant,
-    notify: OnceLock<Notify>,
+    notices: OnceLock<Notices>,
 }
 
 impl fmt::Debug for System {
@@ -74,7 +78,7 @@ impl News for Socket {
 impl System {
     /// Returns a host for storage alone.
     pub(crate) fn without_nodes() -> Self {
-        Self { nodes: Vec::new(), storage: Storage::default(), started: Instant::now(), notify: OnceLock::new() }
+        Self { nodes: Vec::new(), storage: Storage::default(), started: Instant::now(), notices: OnceLock::new() }
     }
 
     fn node(&self, node: usize) -> Result<&Arc<Endpoint>, RpcFailure> {
@@ -142,11 +146,16 @@ impl Host for System {
     }
 
     fn notify(&self, text: &str) {
-        match self.notify.get() {
-            Some(notify) => notify(text),
+        if let Some(notices) = self.notices.get() {
+            (notices.note)(text);
+        }
+    }
+
+    fn warn(&self, text: &str) {
+        match self.notices.get() {
+            Some(notices) => (notices.warn)(text),
             // A program that gave a checkpoint has no other way to learn this.
-            None if text.starts_with(crate::rpc::UNCHECKED) => drop(writeln!(std::io::stderr(), "warning: {text}")),
-            None => {}
+            None => drop(writeln!(std::io::stderr(), "warning: {text}")),
         }
     }
 }
@@ -190,16 +199,20 @@ impl Client {
         Ok(client)
     }
 
-    /// Sets the function that shows the reason for a delay.
-    pub(crate) fn notifying(self, notify: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        if let Some(system) = &self.system {
-            let _ = system.notify.set(Box::new(notify));
+    /// Sets the functions that show warnings and the reasons for delays.
+    pub(crate) fn notifying(self, notices: Notices) -> Self {
+        if let Some(system) = self.system() {
+            let _ = system.notices.set(notices);
         }
         self
     }
 
+    fn system(&self) -> Option<&System> {
+        self.system.as_ref()?.downcast_ref()
+    }
+
     fn endpoint(&self) -> Result<&Arc<Endpoint>, RpcFailure> {
-        let system = self.system.as_ref().ok_or_else(|| self.unreachable(self.turn(), "this host has no WebSocket"))?;
+        let system = self.system().ok_or_else(|| self.unreachable(self.turn(), "this host has no WebSocket"))?;
         system.node(self.node())
     }
 
@@ -233,7 +246,7 @@ impl Wallet {
     ///
     /// # Errors
     /// The keystore is for another kind of network, or [`new`](Self::new) fails.
-    pub fn unlocked(chain: Chain, wallet: UnlockedWallet, state: Option<&Path>) -> Result<Self, Error> {
+    pub(crate) fn unlocked(chain: Chain, wallet: UnlockedWallet, state: Option<&Path>) -> Result<Self, Error> {
         if wallet.network != chain.network().kind {
             return Err(Error::input(format!("the wallet is for {:?}, and the node is not", wallet.network)));
         }
@@ -253,12 +266,4 @@ impl Invoice {
     pub fn is_expired(&self) -> bool {
         now_ms() > self.deadline_ms()
     }
-}
-
-/// A state directory that is removed when it is dropped.
-pub(crate) type Temporary = tempfile::TempDir;
-
-/// Creates the state directory of a wallet that was given none.
-pub(crate) fn temporary() -> Result<Temporary, Error> {
-    Temporary::new().map_err(Error::io("write to", std::env::temp_dir()))
 }

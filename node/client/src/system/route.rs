@@ -76,6 +76,11 @@ impl Routes {
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = route;
     }
 
+    /// Returns whether the environment's proxy has failed or could not be tried.
+    pub(super) fn involves_proxy(&self, failures: &[(Route, String)]) -> bool {
+        self.unused.is_some() || failures.iter().any(|(route, _)| *route == Route::Proxy)
+    }
+
     /// Describes the failure of all routes, without the password of the proxy.
     pub(super) fn explain(&self, failures: &[(Route, String)]) -> String {
         let direct = failures.iter().rfind(|(route, _)| *route != Route::Proxy);

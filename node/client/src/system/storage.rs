@@ -4,9 +4,9 @@
 
 use crate::Error;
 use crate::host::{Claim, Task};
+use crate::keys::{PrivateFileError, directory_of, replace_private};
 use crate::platform::{claim, create_private_directory, sync_directory};
 use crate::text::{decode, read_bytes};
-use crate::wallet::{PrivateFileError, directory_of, replace_private};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;

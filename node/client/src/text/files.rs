@@ -1,6 +1,7 @@
 //! Small text files, and their paths.
 
 use super::{clean_text, is_blank};
+use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -61,18 +62,17 @@ pub(crate) fn directory_error() -> io::Error {
 
 /// Decodes UTF-8 or UTF-16, drops the byte-order mark, and turns CRLF into LF.
 pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let units = Zeroizing::new(pairs.iter().copied().map(unit).collect::<Vec<_>>());
-        if rest.is_empty() { String::from_utf16(&units).ok() } else { None }
+    // The library knows UTF-16 by its byte-order mark. Without one, it would pass for UTF-8, and change a passphrase.
+    let unmarked = match bytes {
+        [1..0x80, 0, _, 0, ..] => UTF_16LE,
+        [0, 1..0x80, 0, ..] => UTF_16BE,
+        _ => UTF_8,
     };
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [1..0x80, 0, _, 0, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..0x80, 0, ..] => utf16(u16::from_be_bytes),
-        _ => std::str::from_utf8(bytes).ok().map(str::to_owned),
-    };
-    let unreadable = || io::Error::new(ErrorKind::InvalidData, "it is not Unicode text; save it as UTF-8");
-    let text = Zeroizing::new(text.ok_or_else(unreadable)?);
+    let (text, _, is_malformed) = unmarked.decode(bytes);
+    let text = Zeroizing::new(text.into_owned());
+    if is_malformed {
+        return Err(io::Error::new(ErrorKind::InvalidData, "it is not Unicode text; save it as UTF-8"));
+    }
     Ok(Zeroizing::new(text.trim_start_matches('\u{feff}').replace("\r\n", "\n")))
 }
 
@@ -112,6 +112,13 @@ mod tests {
             for bytes in [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
                 assert_eq!(read_from(bytes.as_slice()).unwrap(), "a = \"é\"\nb\n");
             }
+        }
+    }
+
+    #[test]
+    fn damaged_utf16_is_refused() {
+        for bytes in [&b"\xff\xfea\0b"[..], b"\xff\xfe\0\xd8a\0", b"\xfe\xff\xdc\0", b"\xef\xbb\xbfcaf\xe9"] {
+            assert!(decode(bytes).is_err(), "{bytes:?}");
         }
     }
 

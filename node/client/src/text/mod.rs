@@ -12,6 +12,11 @@ pub(crate) use files::{decode, directory_error, read_bytes, read_bytes_within, r
 #[cfg(not(target_family = "wasm"))]
 pub use parsing::{json_fault, parse_toml, toml_advice};
 
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The last millisecond of the year 9999. Later dates have no text.
+const DATE_MS_MAX: u64 = 253_402_300_799_999;
+
 /// Returns whether a character is white space, or invisible and often copied by accident.
 pub(crate) const fn is_blank(character: char) -> bool {
     character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
@@ -53,9 +58,14 @@ pub fn clean_text(text: &str) -> &str {
 }
 
 /// Returns a duration in seconds, with one decimal. Floats would enlarge the WebAssembly module.
-pub(crate) fn seconds(duration: std::time::Duration) -> String {
-    let rounded = duration.saturating_add(std::time::Duration::from_millis(50));
+pub(crate) fn seconds(duration: Duration) -> String {
+    let rounded = duration.saturating_add(Duration::from_millis(50));
     format!("{}.{}", rounded.as_secs(), rounded.subsec_millis() / 100)
+}
+
+/// Returns a time in RFC 3339.
+pub(crate) fn date(time_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(DATE_MS_MAX))).to_string()
 }
 
 #[cfg(test)]
@@ -72,7 +82,7 @@ mod tests {
 
     #[test]
     fn seconds_are_rounded_to_one_decimal() {
-        let texts = [0, 249, 250, 1_960, 600_000].map(|ms| seconds(std::time::Duration::from_millis(ms)));
+        let texts = [0, 249, 250, 1_960, 600_000].map(|ms| seconds(Duration::from_millis(ms)));
         assert_eq!(texts, ["0.0", "0.2", "0.3", "2.0", "600.0"]);
     }
 }

@@ -7,7 +7,7 @@ use crate::cli::output::{GOOD, Output, styled};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use timecoin_client::Client;
-use timecoin_client::account::finality;
+use timecoin_client::unproven::finality;
 use timecoin_client::{Chain, Order, Trust, Wallet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
@@ -35,7 +35,7 @@ pub async fn pay(client: &Client, devnet: &Devnet) -> Result<Demonstration, Fail
     let mut order = Order::new(to, Amount(UNITS_PER_TIME)).with_memo("first payment");
     order.wait = WAIT;
     let mut started = Instant::now();
-    let txid = Box::pin(wallet.pay_with(&order, |_| started = Instant::now())).await?.txid;
+    let txid = Box::pin(wallet.pay_observed(&order, &mut |_: &_| started = Instant::now())).await?.txid;
     Ok(Demonstration { txid, final_in: started.elapsed() })
 }
 

@@ -1,7 +1,7 @@
 //! A node between client and network that changes any field of any answer.
 
 use crate::shop::net::{ANN, BOB, Net, RICH, SHOP, TIME, by, owner};
-use crate::shop::proxy::{liar, unknown_method};
+use crate::shop::proxy::liar;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};

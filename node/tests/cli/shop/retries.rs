@@ -8,6 +8,7 @@ use std::time::Duration;
 use timecoin_client::{Error, Order};
 use timecoin_harness::{Port, block_on, until};
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::transaction::Transaction;
 
 /// Regression test: the retry ended with the node's error alone, and then the first attempt became final.
 #[test]
@@ -58,7 +59,8 @@ fn a_retry_that_times_out_behind_its_first_call_names_that() {
     block_on(async {
         let wallet = net.wallet(&hoarder, ANN).await.unwrap();
         let (sender, mut sent) = tokio::sync::mpsc::unbounded_channel();
-        let first = wallet.pay_with(&order, |attempt| sender.send(attempt.txid()).unwrap());
+        let mut observer = |attempt: &Transaction| sender.send(attempt.txid()).unwrap();
+        let first = wallet.pay_observed(&order, &mut observer);
         let retry = async { (sent.recv().await.unwrap(), wallet.pay(&hasty).await.unwrap_err()) };
         let Either::Right(((attempt, error), _)) = select(Box::pin(first), Box::pin(retry)).await else { panic!() };
         assert!(matches!(error, Error::NotFinal { txid, .. } if txid == attempt), "{error}");

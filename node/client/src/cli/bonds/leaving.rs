@@ -3,10 +3,10 @@
 //! Nothing here fails a command, since a withdrawal may be urgent, or made already.
 
 use super::weight::last_validator;
+use crate::chain::halt_forecast::Listed;
 use crate::cli::output::Output;
-use crate::forecast::Listed;
-use crate::history::date;
-use crate::wallet::format_time;
+use crate::keys::format_time;
+use crate::text::date;
 use crate::{Chain, Error, Paid};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! A wallet's bonds, as a node lists them.
 
-use crate::account::{LockShape, unspent};
+use crate::rpc::unproven::{LockShape, unspent};
 use crate::{Chain, Error, Wallet};
 use std::collections::BTreeMap;
 use timecoin_protocol::address::Owner;

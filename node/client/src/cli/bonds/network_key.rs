@@ -1,6 +1,6 @@
 //! Refuses a bond for a node's network key, whose file is easily mistaken for the validator key.
 
-use crate::wallet::read_key;
+use crate::keys::read_key;
 use crate::{Chain, Error};
 use std::path::Path;
 use timecoin_protocol::keys::{PublicKey, SecretKey};

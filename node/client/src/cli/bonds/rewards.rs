@@ -1,8 +1,8 @@
 //! Predicts the receiver of a validator's rewards: the owner of its largest bond (`SPEC.md` V-5).
 
 use super::listed::{bonds_of, holders};
-use crate::forecast::Listed;
-use crate::wallet::{format_time, read_address};
+use crate::chain::halt_forecast::Listed;
+use crate::keys::{format_time, read_address};
 use crate::{Error, Wallet};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;

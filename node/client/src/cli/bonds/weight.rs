@@ -1,6 +1,6 @@
 //! Predicts what a bond or a withdrawal does to the voting weights (`SPEC.md` V-5 to V-8, E-6).
 
-use crate::forecast::{Listed, blocking_percent, rule_set};
+use crate::chain::halt_forecast::{Listed, blocking_percent, rule_set};
 use crate::{Chain, Error};
 use std::collections::BTreeMap;
 use timecoin_api::ConsensusInfo;
@@ -102,7 +102,7 @@ pub(super) fn last_validator(list: &[Listed], withdrawn: &BTreeMap<PublicKey, Am
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::forecast::tests::{founders, key, seat};
+    use crate::chain::halt_forecast::tests::{founders, key, seat};
 
     const BEFORE: Terms = Terms { epoch: 10, epoch_ms: 600_000, steps: None };
     const PRESENCE: Terms = Terms { steps: Some(6), ..BEFORE };

@@ -8,7 +8,7 @@ use super::{Answer, Backoff, Client, outcome, request};
 use crate::host::Reply;
 use crate::rpc::blocks::HEADERS;
 use crate::rpc::{CommittedHeader, Refusal};
-use crate::{Error, RpcFailure};
+use crate::{Cause, Error, RpcFailure};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,8 +16,6 @@ use std::time::Duration;
 use timecoin_api::SignedHeader;
 use timecoin_protocol::trust::Checkpoint;
 
-/// Start of the warning about a node that has pruned the checkpoint's block.
-pub(crate) const UNCHECKED: &str = "the checkpoint was not checked";
 /// Time for which a check holds. A node can be replaced between two calls without failing either.
 const CHECK_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -45,8 +43,8 @@ impl Required {
         // Nodes prune by default. They give this reason only for heights up to their tip.
         let entry = if answer.refusal() == Some(Refusal::MissingBlock) {
             if !self.has_warned.swap(true, Ordering::Relaxed) {
-                client.host.notify(&format!(
-                    "{UNCHECKED}: the node at {} lacks its block; give a newer one",
+                client.host.warn(&format!(
+                    "the checkpoint was not checked: the node at {} lacks its block; give a newer one",
                     client.url_at(turn)
                 ));
             }
@@ -75,8 +73,8 @@ impl Client {
     pub(crate) async fn require(&mut self, checkpoint: Checkpoint) -> Result<Option<CommittedHeader>, Error> {
         let answer = self.answer_expecting(HEADERS, json!([checkpoint.height, 1])).await?;
         let required = Required { checkpoint, passed: Mutex::default(), has_warned: AtomicBool::new(false) };
-        let entry =
-            required.check(self, self.turn(), answer).map_err(|why| Error::Unproven { url: self.distrust(), why })?;
+        let unproven = |why| Error::Unproven { url: self.distrust(), why, is_at_checkpoint: true };
+        let entry = required.check(self, self.turn(), answer).map_err(unproven)?;
         self.required = Some(Arc::new(required));
         Ok(entry)
     }
@@ -100,7 +98,9 @@ impl Client {
             let result = outcome(self.response(turn, &reply)?).unwrap_or(Ok(json!(null)));
             let answer = Answer { method: HEADERS, result };
             if !answer.may_lag() || !backoff.pause().await {
-                required.check(self, turn, answer).map_err(|why| self.unreachable(turn, why))?;
+                let url = self.url_at(turn).to_owned();
+                let unusable = |why| RpcFailure::Unusable { url, why, cause: Cause::Checkpoint };
+                required.check(self, turn, answer).map_err(unusable)?;
                 break;
             }
         }

@@ -9,14 +9,12 @@ mod lag;
 
 pub(crate) use batch::View;
 pub(super) use batch::{Answer, Call, INFO};
-#[cfg(not(target_family = "wasm"))]
-pub(crate) use checkpoint::UNCHECKED;
 pub(crate) use lag::{Backoff, LAG_WAIT};
 
 use crate::host::{Host, Reply, Stopwatch};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::text::{printable, seconds};
-use crate::{Error, Rejection, RpcFailure};
+use crate::{Cause, Error, Rejection, RpcFailure};
 use futures::future::{Either, select};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -61,9 +59,9 @@ pub struct Client {
     pub(crate) is_patient: bool,
     /// The checkpoint that a node must have before it gets a request.
     pub(crate) required: Option<Arc<checkpoint::Required>>,
-    /// The host, if it is the operating system.
+    /// The host, if it is the operating system. Only that layer knows its type.
     #[cfg(not(target_family = "wasm"))]
-    pub(crate) system: Option<Arc<crate::system::System>>,
+    pub(crate) system: Option<Arc<dyn std::any::Any + Send + Sync>>,
 }
 
 fn request(id: usize, method: &str, params: &Value) -> String {
@@ -292,7 +290,7 @@ impl Client {
             200 => Err(self.unreachable(turn, "the answer is not JSON-RPC")),
             401 => Err(RpcFailure::Access { url: url(), status: *status }),
             403 => Err(RpcFailure::Forbidden { url: url(), why: page() }),
-            _ => Err(self.unreachable(turn, page())),
+            _ => Err(RpcFailure::Unusable { url: url(), why: page(), cause: Cause::Status(*status) }),
         }
     }
 }

@@ -1,0 +1,229 @@
+//! The durable record of one payment.
+//!
+//! A record is a file that only grows. A line holds either an attempt, as a transaction in
+//! hexadecimal, or the payment's [`Facts`] in JSON, of which the last count. A torn line was never
+//! acted on, and is ignored. The file is created atomically with its first attempt, so one without
+//! any is damaged. Records of versions up to 0.2.0 have only attempts, and may be empty.
+
+use crate::codec::from_hex;
+use crate::host::Claim;
+use crate::payments::order::Kind;
+use crate::{Error, Order, Paid};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::path::PathBuf;
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::receipt::Proven;
+use timecoin_protocol::transaction::{OutPoint, Transaction};
+use timecoin_protocol::validator::{Epoch, Height};
+
+/// The progress of a payment. After `Sent` or `Proved`, it is reported to its caller.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub(crate) enum Stage {
+    /// Its coins are reserved for a draft, which is signed elsewhere.
+    Reserved,
+    /// It is signed, and may have left this machine.
+    #[default]
+    Signed,
+    /// A node said that it accepted the payment.
+    Sent,
+    /// A receipt proves that it is final.
+    Proved,
+    /// Other payments have spent its coins, so it was not paid. Its id still waits for a retry.
+    Failed,
+}
+
+/// A [`Proven`] as it is stored.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Proof {
+    txid: Txid,
+    epoch: Epoch,
+    height: Option<Height>,
+    time_ms: u64,
+}
+
+impl From<Proven> for Proof {
+    fn from(Proven { txid, epoch, height, time_ms }: Proven) -> Self {
+        Self { txid, epoch, height, time_ms }
+    }
+}
+
+impl From<Proof> for Proven {
+    fn from(Proof { txid, epoch, height, time_ms }: Proof) -> Self {
+        Self { txid, epoch, height, time_ms }
+    }
+}
+
+/// Everything about a payment besides its attempts.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Facts {
+    pub(crate) id: Option<String>,
+    /// The order's [`key`](Order::key). Empty in records of versions up to 0.2.0.
+    pub(crate) key: String,
+    /// The order's [`topic`](Order::topic).
+    pub(crate) topic: Option<String>,
+    pub(crate) is_refund: bool,
+    /// Number of outputs that are not change.
+    pub(crate) payees: usize,
+    pub(crate) stage: Stage,
+    pub(crate) proof: Option<Proof>,
+    /// Whether the caller has got a result, so that an equal order is a new one.
+    pub(crate) reported: bool,
+    /// Date of the last try, in milliseconds since 1970 UTC.
+    pub(crate) tried_ms: u64,
+    /// Number of attempts, from the first, that can never be final.
+    pub(crate) defeated: usize,
+    /// Number of attempts, from the first, that an earlier occasion signed.
+    pub(crate) stale: usize,
+    /// The random units that each attempt of an id adds to its fee.
+    #[serde(default)]
+    pub(crate) salt: u64,
+    /// The order's [`again`](Order::again).
+    #[serde(default)]
+    pub(crate) again: bool,
+}
+
+/// A payment that is not both proved and reported.
+#[derive(Debug)]
+pub(crate) struct Record {
+    pub(super) path: PathBuf,
+    /// `None` if another task or process is working on the payment.
+    pub(super) claim: Option<Box<dyn Claim>>,
+    /// Whether the payment was made on a network that the wallet has left.
+    pub(crate) is_foreign: bool,
+    pub(crate) facts: Facts,
+    /// Transactions, possibly without their signatures.
+    attempts: Vec<Transaction>,
+}
+
+impl Record {
+    pub(super) fn new(path: PathBuf, claim: Option<Box<dyn Claim>>, is_foreign: bool, text: &str) -> Self {
+        let facts = text.lines().rev().find_map(crate::json::parse).unwrap_or_default();
+        Self { path, claim, is_foreign, facts, attempts: text.lines().map(str::trim).filter_map(from_hex).collect() }
+    }
+
+    /// Returns whether another task or process is working on the payment.
+    pub(crate) const fn is_running(&self) -> bool {
+        self.claim.is_none()
+    }
+
+    /// Returns whether this process may continue the payment.
+    pub(crate) const fn is_idle(&self) -> bool {
+        !self.is_running() && !self.is_foreign
+    }
+
+    /// Returns the attempts that may be final. They all spend the same first coin, so at most one is.
+    pub(crate) fn live(&self) -> &[Transaction] {
+        self.attempts.get(self.facts.defeated..).unwrap_or_default()
+    }
+
+    /// Returns the coin that all live attempts spend.
+    pub(crate) fn anchor(&self) -> Option<OutPoint> {
+        self.live().first()?.body.outpoints().next().copied()
+    }
+
+    pub(crate) fn coins(&self) -> impl Iterator<Item = OutPoint> {
+        self.live().iter().flat_map(|attempt| attempt.body.outpoints()).copied()
+    }
+
+    /// Returns the attempt that is proved, or else the last one.
+    pub(crate) fn latest(&self) -> Option<&Transaction> {
+        let proved =
+            self.facts.proof.and_then(|proof| self.attempts.iter().find(|attempt| attempt.txid() == proof.txid));
+        proved.or(self.attempts.last())
+    }
+
+    pub(crate) fn has(&self, txid: Txid) -> bool {
+        self.attempts.iter().any(|attempt| attempt.txid() == txid)
+    }
+
+    /// Returns whether an earlier occasion signed this attempt.
+    pub(crate) fn is_stale(&self, txid: Txid) -> bool {
+        self.attempts.iter().take(self.facts.stale).any(|attempt| attempt.txid() == txid)
+    }
+
+    /// Assigns all attempts so far to an earlier occasion.
+    pub(crate) const fn mark_stale(&mut self) {
+        self.facts.stale = self.attempts.len();
+    }
+
+    /// Notes that no attempt so far can be final.
+    pub(crate) const fn mark_defeated(&mut self) {
+        self.facts.defeated = self.attempts.len();
+        self.facts.stage = Stage::Failed;
+    }
+
+    /// Returns the payment if it is proved.
+    pub(crate) fn paid(&self) -> Option<Paid> {
+        Some(Paid::earlier(self.latest()?.body.clone(), self.facts.proof?.into()))
+    }
+
+    /// Returns whether the record is of an order with the same contents, whatever its id.
+    pub(crate) fn is_for(&self, order: &Order, key: &str) -> bool {
+        if !self.facts.key.is_empty() {
+            return self.facts.key == key;
+        }
+        let has_key =
+            || self.path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&order.released_key()));
+        let is_paid = self.attempts.last().is_some_and(|attempt| order.is_paid_by(&attempt.body));
+        match order.kind {
+            // The key of a refund ignored the amount, and that of a list depended on the order of rows.
+            Kind::Refund | Kind::List => is_paid && !order.rest,
+            _ => has_key() && !order.rest,
+        }
+    }
+
+    /// Returns whether an order with the same contents may be a retry of this payment.
+    pub(crate) fn may_be_repeated_by(&self, order: &Order, key: &str) -> bool {
+        self.is_for(order, key) && (!self.facts.reported || order.is_once() && !order.again)
+    }
+
+    /// Returns whether an order continues this payment, once no process is working on that.
+    pub(crate) fn is_resumed_by(&self, order: &Order, key: &str) -> bool {
+        self.facts.id == order.id && (order.id.is_some() || self.may_be_repeated_by(order, key))
+    }
+
+    /// Makes the record that of an order.
+    pub(crate) fn assign(&mut self, order: &Order) {
+        self.facts.id.clone_from(&order.id);
+        self.facts.key = order.key();
+        self.facts.again = order.again;
+        self.facts.topic = order.topic().or(self.facts.topic.take());
+        self.facts.is_refund |= order.kind == Kind::Refund;
+        self.facts.payees = order.outputs.len();
+    }
+
+    /// Adds an attempt if it is new, and returns the lines that save it with the facts.
+    pub(crate) fn add(&mut self, attempt: Option<Transaction>) -> String {
+        let attempt = attempt.filter(|attempt| self.live().last().map(Transaction::txid) != Some(attempt.txid()));
+        let line = attempt.iter().map(|attempt| format!("\n{}", hex::encode(encode(attempt)))).collect::<String>();
+        self.attempts.extend(attempt);
+        format!("\n{}{line}", json!(self.facts))
+    }
+
+    /// Saves the facts, and a new attempt if one is given. Only then may that be sent.
+    pub(crate) async fn save(&mut self, attempt: Option<Transaction>) -> Result<(), Error> {
+        let lines = self.add(attempt);
+        self.claim.as_ref().ok_or_else(|| Error::internal("a record is not claimed"))?.append(lines).await
+    }
+
+    /// Marks the payment as reported. If this fails or is dropped, the caller gets no result, so the
+    /// mark is taken back.
+    pub(crate) async fn report(&mut self) -> Result<(), Error> {
+        struct Undo<'a>(&'a dyn Claim, Option<String>);
+        impl Drop for Undo<'_> {
+            fn drop(&mut self) {
+                drop(self.1.take().map(|line| self.0.append(line)));
+            }
+        }
+        let claim = self.claim.as_deref().ok_or_else(|| Error::internal("a record is not claimed"))?;
+        let mut undo = Undo(claim, Some(format!("\n{}", json!(self.facts))));
+        self.facts.reported = true;
+        claim.append(format!("\n{}", json!(self.facts))).await?;
+        undo.1 = None;
+        Ok(())
+    }
+}

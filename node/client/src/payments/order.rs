@@ -1,0 +1,269 @@
+//! Orders: the payees, memo and limits of a payment, before any coin is chosen.
+
+use crate::codec::digest;
+use crate::keys::{OneOrder, Payment};
+use crate::safeguard::{Safeguard, is_removed};
+use crate::{Error, Invoice, Remedy};
+use std::time::Duration;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::keys::{PublicKey, SecretKey};
+use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
+
+/// Maximum length of an id, in bytes.
+const ID_BYTES_MAX: usize = 200;
+/// Start of the memo of a refund, before the refunded txid.
+const REFUND_PREFIX: &str = "refund ";
+/// Default of [`Order::wait`].
+const WAIT: Duration = Duration::from_secs(60);
+
+/// A payment to make with [`Wallet::pay`](crate::Wallet::pay).
+#[derive(Clone, Debug)]
+pub struct Order {
+    pub(crate) outputs: Vec<Output>,
+    pub(crate) kind: Kind,
+    /// Key of the validator that must sign a bond.
+    pub(crate) validator: Option<SecretKey>,
+    /// The sum that all payments of this request or refund should reach, if it is known.
+    pub(crate) due: Option<Amount>,
+    /// The date of the request, or of the refunded payment, in milliseconds since 1970 UTC.
+    pub(crate) since_ms: u64,
+    /// The date after which no attempt is signed.
+    pub(crate) deadline_ms: u64,
+    /// The caller's name for the payment, of up to 200 bytes. It stays on this machine. Within a
+    /// state directory, an id pays once, for ever. It adds a random amount below 8,192 units to the fee.
+    pub id: Option<String>,
+    /// A public note of at most 80 bytes, or 256 from rule set 2 on.
+    pub memo: Vec<u8>,
+    /// Fee rate in units per byte. The default is the least that the node asks for.
+    pub fee_rate: Option<u64>,
+    /// Highest fee. The default is [`fee_limit`](crate::keys::fee_limit).
+    pub max_fee: Option<Amount>,
+    /// Longest wait for finality, a minute by default. Zero does not wait.
+    pub wait: Duration,
+    /// Pay even if this order was paid before. Within a state directory, an id still pays only once.
+    pub again: bool,
+    /// Pay only what earlier payments of this request or refund have left.
+    pub rest: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// May be paid any number of times.
+    Plain,
+    /// Paid once for these outputs and this memo, and once more for each id.
+    List,
+    /// The only output takes all that the fee leaves.
+    Everything,
+    /// Joins coins, for a payment that needs more of them than fit a transaction.
+    Merge,
+    /// Paid once for these outputs and this memo.
+    Once,
+    /// Paid once for this memo, whatever the amount.
+    Refund,
+}
+
+impl Order {
+    /// Pays one address.
+    #[must_use]
+    pub fn new(to: Owner, amount: Amount) -> Self {
+        Self { kind: Kind::Plain, ..Self::many([(to, amount)]) }
+    }
+
+    /// Pays up to 255 addresses in one transaction. An equal list is paid again only with a new [`id`](Self::id), or
+    /// with [`again`](Self::again).
+    pub fn many(payees: impl IntoIterator<Item = (Owner, Amount)>) -> Self {
+        let outputs = payees.into_iter().map(|(to, amount)| Output { amount, lock: Lock::Address(to) }).collect();
+        Self {
+            outputs,
+            kind: Kind::List,
+            validator: None,
+            due: None,
+            since_ms: 0,
+            deadline_ms: u64::MAX,
+            id: None,
+            memo: Vec::new(),
+            fee_rate: None,
+            max_fee: None,
+            wait: WAIT,
+            again: false,
+            rest: false,
+        }
+    }
+
+    /// Pays all spendable money, less the fee. A transaction holds at least 100 coins; if the
+    /// wallet has more than fit, it takes the largest, and the order has to be repeated. An order
+    /// with an id merges the coins first, and takes all.
+    #[must_use]
+    pub(crate) fn everything(to: Owner) -> Self {
+        Self { kind: Kind::Everything, ..Self::new(to, Amount(u64::MAX)) }
+    }
+
+    /// Makes a payment unless the wallet has made the same one before.
+    #[must_use]
+    pub(crate) fn once(payment: Payment) -> Self {
+        Self { kind: Kind::Once, ..Self::new(payment.to, payment.amount).with_memo(payment.memo) }
+    }
+
+    /// Pays a request once. `amount` is for requests that name none.
+    ///
+    /// # Errors
+    /// Both or neither name an amount.
+    pub fn for_request(invoice: &Invoice, amount: Option<Amount>) -> Result<Self, Error> {
+        let request = &invoice.request;
+        let amount = match (request.amount, amount) {
+            (Some(amount), None) | (None, Some(amount)) => amount,
+            (None, None) => return Err(Error::usage("the request names no amount", Remedy::GiveAmount)),
+            (Some(_), Some(_)) => return Err(Error::input("the request names the amount; leave yours out")),
+        };
+        let once = Self::once(Payment { to: request.to, amount, memo: request.reference.clone().into() });
+        Ok(Self { due: request.amount, since_ms: invoice.issued_ms(), deadline_ms: invoice.deadline_ms(), ..once })
+    }
+
+    /// Bonds money of `owner` for a validator.
+    #[must_use]
+    pub fn bond(validator: SecretKey, owner: Owner, amount: Amount) -> Self {
+        let order = Self::bond_for(validator.public(), owner, amount);
+        Self { validator: Some(validator), ..order }
+    }
+
+    /// Bonds money for a validator whose key is elsewhere, and signs the
+    /// [draft](crate::Wallet::draft) there.
+    #[must_use]
+    pub(crate) fn bond_for(validator: PublicKey, owner: Owner, amount: Amount) -> Self {
+        Self { outputs: vec![Output { amount, lock: Lock::Bond { validator, owner } }], ..Self::new(owner, amount) }
+    }
+
+    /// Pays back a part of the payment `of`, which brought `received` at the time `since_ms`.
+    pub(crate) fn refund(of: Txid, to: Owner, amount: Amount, received: Amount, since_ms: u64) -> Self {
+        let order = Self::new(to, amount).with_memo(format!("{REFUND_PREFIX}{of}"));
+        Self { kind: Kind::Refund, due: Some(received), since_ms, ..order }
+    }
+
+    /// Sets the [`id`](Self::id).
+    #[must_use]
+    pub fn with_id(self, id: impl Into<String>) -> Self {
+        Self { id: Some(id.into()), ..self }
+    }
+
+    /// Sets the memo.
+    #[must_use]
+    pub fn with_memo(self, memo: impl Into<Vec<u8>>) -> Self {
+        Self { memo: memo.into(), ..self }
+    }
+
+    /// Refuses an order that contradicts itself.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        let is_id = |id: &String| (1..=ID_BYTES_MAX).contains(&id.len()) && !id.contains(char::is_control);
+        let problem = match () {
+            () if !self.id.as_ref().is_none_or(is_id) => "an id has 1 to 200 bytes, and no control characters",
+            () if self.rest && self.again => "the rest cannot be paid again",
+            () if self.rest && (self.due.is_none() || self.memo.is_empty()) => {
+                "only a refund, or a request with an amount and a reference, has a rest"
+            }
+            () => return Ok(()),
+        };
+        Err(Error::input(problem))
+    }
+
+    pub(crate) const fn is_once(&self) -> bool {
+        matches!(self.kind, Kind::Once | Kind::Refund)
+    }
+
+    /// Returns the request, if it is for one order. One that lacks an amount, a reference or a deadline may be a printed
+    /// code for many payers.
+    pub(crate) fn one_order(&self) -> Option<OneOrder> {
+        let is_one = self.kind == Kind::Once && !self.memo.is_empty() && self.deadline_ms < u64::MAX;
+        is_one.then_some(OneOrder { due: self.due?, since_ms: self.since_ms })
+    }
+
+    /// Returns the first payee and its amount.
+    pub(crate) fn payee(&self) -> (Owner, Amount) {
+        self.outputs.first().map_or((Owner([0; 20]), Amount::ZERO), |output| (*output.lock.owner(), output.amount))
+    }
+
+    /// Returns the validator that must sign the order's bond.
+    pub(crate) fn cosigner(&self) -> Option<PublicKey> {
+        if let Lock::Bond { validator, .. } = self.outputs.first()?.lock { Some(validator) } else { None }
+    }
+
+    /// Returns the name under which the journal recognizes a repetition of this order. It does not
+    /// depend on the order of payees, or on how a payee's sum is divided into rows.
+    pub(crate) fn key(&self) -> String {
+        match self.kind {
+            Kind::Merge => digest(&"merge"),
+            _ if self.rest => digest(&("rest", self.topic())),
+            Kind::Refund if is_removed(Safeguard::RefundAmount) => self.released_key(),
+            _ if is_removed(Safeguard::SortedPayees) => digest(&(&self.outputs, &self.memo)),
+            _ => key_of(&self.outputs, &self.memo),
+        }
+    }
+
+    /// Returns the key that versions up to 0.2.0 gave the order.
+    pub(crate) fn released_key(&self) -> String {
+        let outputs = if self.kind == Kind::Refund { &[][..] } else { &self.outputs };
+        digest(&(outputs, &self.memo))
+    }
+
+    /// Returns the name under which the journal remembers a payment of this order for good.
+    pub(crate) fn topic(&self) -> Option<String> {
+        match self.kind {
+            Kind::Once | Kind::Refund => Some(self.released_key()),
+            Kind::List => Some(format!("list-{}", self.key())),
+            Kind::Plain | Kind::Everything | Kind::Merge => None,
+        }
+    }
+
+    /// Returns whether a transaction has this order's memo and outputs, and at most one more.
+    pub(crate) fn is_paid_by(&self, body: &TransactionBody) -> bool {
+        let without_change = body.outputs.split_last().map_or(&[][..], |(_, others)| others);
+        body.memo == self.memo && [&body.outputs, without_change].iter().any(|paid| sums(paid) == sums(&self.outputs))
+    }
+}
+
+/// Returns the payment that the memo of a refund names.
+pub(crate) fn refunded_by(memo: &[u8]) -> Option<Txid> {
+    str::from_utf8(memo).ok()?.strip_prefix(REFUND_PREFIX)?.parse().ok()
+}
+
+/// Returns the [key](Order::key) of an order with these outputs and this memo.
+pub(crate) fn key_of(outputs: &[Output], memo: &[u8]) -> String {
+    digest(&(sums(outputs), memo.to_vec()))
+}
+
+/// Returns the [keys](Order::key) of the orders that a transaction may have paid.
+pub(crate) fn keys_paid_by(body: &TransactionBody) -> [String; 2] {
+    let key = |outputs: &[Output]| key_of(outputs, &body.memo);
+    let other = match body.outputs.as_slice() {
+        [only] => key(&Order::everything(*only.lock.owner()).outputs),
+        [without_change @ .., _] | without_change @ [] => key(without_change),
+    };
+    [key(&body.outputs), other]
+}
+
+/// Returns one output per lock with the sum of its amounts, in a fixed order.
+fn sums(outputs: &[Output]) -> Vec<Output> {
+    let mut sorted = outputs.to_vec();
+    sorted.sort_by_key(|output| encode(&output.lock));
+    let mut sums: Vec<Output> = Vec::new();
+    for output in sorted {
+        let before = sums.pop_if(|last| last.lock == output.lock).map_or(0, |last| last.amount.units());
+        sums.push(Output { amount: Amount(before.saturating_add(output.amount.units())), ..output });
+    }
+    sums
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Stored keys depend on this order.
+    #[test]
+    fn outputs_are_summed_per_lock_in_the_order_of_the_locks() {
+        let output = |(owner, units)| Output { amount: Amount(units), lock: Lock::Address(Owner([owner; 20])) };
+        let given = [(9, 1), (2, u64::MAX), (9, 4), (5, 7), (2, 8)].map(output);
+        assert_eq!(sums(&given), [(2, u64::MAX), (5, 7), (9, 5)].map(output));
+    }
+}

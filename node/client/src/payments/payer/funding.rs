@@ -1,0 +1,433 @@
+//! Chooses the coins of a payment, and builds its transaction.
+
+use super::step::{Run, Step, unfinished};
+use super::wallet::Wallet;
+use crate::chain::balance_cache::{FEW_ADDRESSES, Recheck};
+use crate::chain::history::payers;
+use crate::keys::{
+    BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_fee, check_target, choose_all, choose_with,
+    fee_limit, format_time, unsigned,
+};
+use crate::payments::journal::{Known, Open, Record, Stage};
+use crate::payments::order::Kind;
+use crate::rpc::Survey;
+use crate::rpc::unproven::{Unspent, limits, unspent};
+use crate::safeguard::{Safeguard, is_removed};
+use crate::{Chain, Error, Order};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::ControlFlow::{self, Break, Continue};
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::rules::Limits;
+use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction, TransactionBody};
+
+/// Number of an address's largest coins, and of a wallet's richest addresses, that a payment chooses
+/// from. It is more than fit a transaction.
+const CANDIDATES: usize = 300;
+/// Maximum number of outputs that a node lists at once.
+const PAGE_MAX: usize = 10_000;
+/// Number of addresses up to which all are asked for their coins. They fit one request.
+const ASKED_MAX: usize = 90;
+/// Number of a larger wallet's richest addresses that a payment tries first.
+const RICHEST: usize = 16;
+
+/// Coins and prices, as a node states them.
+pub(super) struct Offer {
+    coins: Vec<Coin>,
+    /// Whether the addresses have no further coins.
+    is_whole: bool,
+    /// The client's turn at the time of the request, which selects the node.
+    turn: usize,
+    pub(super) fee_rate: u64,
+    pub(super) limits: Limits,
+    /// Number of signature slots that the wallet's group adds to a transaction.
+    entry_slots: usize,
+}
+
+impl Offer {
+    /// Returns the coins that a run may spend.
+    pub(super) fn free(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> Vec<Coin> {
+        let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
+        self.coins.iter().filter(is_free).copied().collect()
+    }
+}
+
+impl Chain {
+    /// Returns all coins that these owners can spend, according to a node. It needs no keys.
+    ///
+    /// # Errors
+    /// As [`balance`](Self::balance).
+    pub async fn coins(&self, owners: &[Owner]) -> Result<Vec<Coin>, Error> {
+        let mut coins = Vec::new();
+        let survey = self.survey(owners).await?;
+        self.stated_balance(&survey)?;
+        for (owner, _) in owners.iter().zip(survey.spendable).filter(|(_, units)| *units > Some(0)) {
+            let outputs = unspent(self.client(), owner, self.network().kind).await?;
+            coins.extend(outputs.iter().filter_map(|output| output.coin(*owner)));
+        }
+        Ok(coins)
+    }
+}
+
+impl Wallet {
+    /// Returns the prices, and the `limit` largest coins of each owner, in one round trip.
+    pub(super) async fn coins_and_prices(&self, owners: &[Owner], limit: usize) -> Result<Offer, Error> {
+        let turn = self.chain.client().turn();
+        let (view, pages, fee_rate) =
+            self.chain.client().outputs_and_fee_rate(&self.chain.addresses(owners), limit).await?;
+        self.chain.ensure_same_network(&view)?;
+        #[cfg(not(target_family = "wasm"))]
+        let entry_slots = self.entry_slots(&view.info)?;
+        #[cfg(target_family = "wasm")]
+        let entry_slots = 0;
+        let limits = limits(&view.info);
+        let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits, entry_slots };
+        let mut seen = BTreeSet::new();
+        for (owner, page) in owners.iter().zip(pages) {
+            let page = page?;
+            offer.is_whole &= page.len() < limit;
+            let coins = page.into_iter().filter_map(|entry| Unspent::of(entry)?.coin(*owner));
+            offer.coins.extend(coins.filter(|coin| seen.insert(coin.outpoint)));
+        }
+        Ok(offer)
+    }
+
+    /// Returns the fee that an order would cost now, without the addition for an [id](Order::id). Nothing
+    /// is signed.
+    ///
+    /// # Errors
+    /// The node does not answer, or one transaction cannot pay the order.
+    pub(crate) async fn estimate_fee(&self, order: &Order) -> Result<Amount, Error> {
+        let run = Run { owners: self.owners().await?, ..self.start(order).await? };
+        Ok(self.estimate(&run).await?.fee)
+    }
+
+    /// Returns the fee as [`estimate_fee`](Self::estimate_fee) does, in one round trip if the known
+    /// addresses can pay.
+    #[cfg(target_family = "wasm")]
+    pub(crate) async fn quote(&self, order: &Order) -> Result<Amount, Error> {
+        // Get the wallet's addresses as for an ordinary payment. For an order that sends the whole balance, `start`
+        // would first scan the chain for used addresses, which takes seconds.
+        let plain = Order { kind: Kind::Plain, ..order.clone() };
+        match self.estimate(&Run { order, ..self.start(&plain).await? }).await {
+            Err(Error::Build(BuildError::Coins(_))) => self.estimate_fee(order).await,
+            selection => Ok(selection?.fee),
+        }
+    }
+
+    /// Chooses coins without regard to other payments.
+    pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
+        let offer = self.offer(run, None, &BTreeSet::new()).await?;
+        let target = target(run.order, &run.order.outputs, &offer)?;
+        let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
+            // The node listed only our largest coins, and they fall short. Fetch the balance to choose the right error:
+            // either the money is lacking, or it is split into more coins than one transaction can spend.
+            Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
+                match Amount(self.survey(run, Recheck::Funded).await?.balance.spendable) {
+                    available if available < needed => Err(SelectionError::Insufficient { needed, available }),
+                    _ => choose_all(None, &offer.coins, target)
+                        .and_then(|most| Err(SelectionError::TooManyPieces { possible: most.paid() })),
+                }
+            }
+            selection => selection,
+        };
+        Ok(selection.map_err(BuildError::from)?)
+    }
+
+    async fn survey(&self, run: &Run<'_>, recheck: Recheck) -> Result<Survey, Error> {
+        self.chain.survey_wallet(self.counter.cache(), &run.owners, recheck).await
+    }
+
+    /// Asks for the wallet's largest coins, with enough besides the `reserved` ones.
+    pub(super) async fn offer(
+        &self,
+        run: &Run<'_>,
+        resumed: Option<&Record>,
+        reserved: &BTreeSet<OutPoint>,
+    ) -> Result<Offer, Error> {
+        let count = (CANDIDATES + reserved.len() + run.merged.len()).min(PAGE_MAX);
+        let mut funded: Vec<(Owner, Option<u64>)> = run.owners.iter().map(|owner| (*owner, None)).collect();
+        let mut asked = count;
+        if funded.len() > ASKED_MAX {
+            let survey = Box::pin(self.chain.survey_cached(self.counter.cache(), &run.owners, Recheck::Active)).await?;
+            funded = run.owners.iter().copied().zip(survey.spendable).filter(|(_, units)| *units > Some(0)).collect();
+            funded.sort_by_key(|(_, units)| Reverse(*units));
+            if !matches!(run.order.kind, Kind::Everything | Kind::Merge) {
+                asked = (RICHEST + reserved.len()).min(count);
+            }
+        }
+        loop {
+            let mut owners: Vec<Owner> = funded.iter().take(asked).map(|(owner, _)| *owner).collect();
+            let earlier = resumed.and_then(|record| record.live().first()).map(|attempt| payers(&attempt.body));
+            owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
+            owners.sort();
+            owners.dedup();
+            let offer = self.coins_and_prices(&owners, count).await?;
+            let suffices = |target| choose_with(None, &offer.free(run, reserved), target).is_ok();
+            if asked >= count.min(funded.len()) || target(run.order, &run.order.outputs, &offer).is_ok_and(suffices) {
+                return Ok(Offer { is_whole: offer.is_whole && funded.len() <= asked, ..offer });
+            }
+            asked = count;
+        }
+    }
+
+    /// Returns the next attempt of an order, or `None` to send the last one again.
+    pub(super) async fn fund(
+        &self,
+        run: &mut Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+        outputs: Vec<Output>,
+        offer: Offer,
+    ) -> Result<ControlFlow<Step, Option<Transaction>>, Error> {
+        let anchor = anchor(resumed);
+        let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
+        if anchor.is_some() && first.is_none() {
+            // All attempts at a payment spend the same first coin, so that at most one succeeds. The node does not
+            // offer that coin, probably because it has already received the last attempt. So send that one again.
+            return Ok(Continue(None));
+        }
+        let mut free = offer.free(run, &reserved(open));
+        free.retain(|coin| Some(*coin) != first);
+        let doubtful = coins_of(open, |_| true);
+        let target = target(run.order, &outputs, &offer)?;
+        let selection = match select(run, first, &free, &doubtful, target) {
+            Ok(selection) => selection,
+            Err(error) => {
+                if offer.coins.iter().any(|coin| run.unusable.contains(&coin.outpoint)) {
+                    self.chain.client().leave(offer.turn);
+                }
+                return self.shortage(run, open, &offer, &outputs, error).await.map(Break);
+            }
+        };
+        let takes_all = offer.is_whole && selection.coins.len() == free.len() + first.iter().len();
+        if run.order.kind == Kind::Everything && run.order.id.is_some() && !takes_all {
+            let all = Amount(self.survey(run, Recheck::Funded).await?.balance.spendable);
+            return Ok(Break(Step::Scattered(all, SelectionError::TooManyPieces { possible: selection.paid() })));
+        }
+        let spare = free.iter().filter(|coin| !selection.coins.contains(coin)).map(|coin| coin.amount);
+        run.takes_last_coins = Amount::checked_sum(spare).is_some_and(|spare| spare <= selection.paid());
+        let mut body = self.body(run.order, outputs, &selection)?;
+        let limit = run.order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, body.new_outputs()));
+        let limit = limit.checked_sub(run.fees).unwrap_or_default();
+        add_salt(run, &mut body, limit, &offer.limits);
+        let Some(attempt) = self.unique(run, open, resumed, body, &offer.limits).await? else {
+            return Ok(if anchor.is_some() { Continue(None) } else { Break(Step::Again) });
+        };
+        check_fee(&attempt.body, limit)?;
+        Ok(Continue(Some(attempt)))
+    }
+
+    /// Returns the step for an order that the free coins cannot pay.
+    async fn shortage(
+        &self,
+        run: &Run<'_>,
+        open: &Open<'_>,
+        offer: &Offer,
+        outputs: &[Output],
+        error: SelectionError,
+    ) -> Result<Step, Error> {
+        let needed = match error {
+            SelectionError::Insufficient { needed, .. } => needed.units(),
+            SelectionError::TooManyPieces { .. } if run.order.kind != Kind::Merge => {
+                let needed = Amount::checked_sum(outputs.iter().map(|output| output.amount));
+                return Ok(Step::Scattered(needed.unwrap_or_default(), error));
+            }
+            _ => return Err(BuildError::from(error).into()),
+        };
+        if !run.is_searched && self.keys.can_grow() {
+            return Ok(Step::Search);
+        }
+        let survey = self.survey(run, Recheck::Funded).await?;
+        let drafts = || open.records.iter().filter(|record| record.is_idle() && record.facts.stage == Stage::Reserved);
+        let is_held = |coin: &&Coin| drafts().flat_map(Record::coins).any(|held| held == coin.outpoint);
+        let held = offer.coins.iter().filter(is_held).fold(0_u64, |sum, coin| sum.saturating_add(coin.amount.units()));
+        let spendable = survey.balance.spendable.saturating_sub(held);
+        if spendable >= needed && !offer.is_whole && !matches!(run.order.kind, Kind::Merge | Kind::Everything) {
+            let SelectionError::Insufficient { available, .. } = error else { return Err(Error::Busy) };
+            return Ok(Step::Scattered(Amount(needed), SelectionError::TooManyPieces { possible: available }));
+        }
+        if spendable.saturating_add(survey.balance.pending) >= needed || open.records.iter().any(Record::is_running) {
+            let spent = offer.coins.iter().find(|coin| run.unusable.contains(&coin.outpoint));
+            let url = survey.view.url;
+            let lie = spent.map(|coin| Error::Unproven {
+                url,
+                why: format!("it offers coins that are spent, such as {}", coin.outpoint),
+                is_at_checkpoint: false,
+            });
+            return Ok(Step::Wait(lie.unwrap_or(Error::Busy)));
+        }
+        self.chain.ensure_recent(&survey.view)?;
+        // Before reporting insufficient funds, fetch every address's balance afresh, and retry if the sum is enough. A
+        // wallet with many addresses caches balances, and a faulty node may have supplied them.
+        if run.owners.len() > FEW_ADDRESSES
+            && self.survey(run, Recheck::All).await?.balance.spendable.saturating_sub(held) >= needed
+        {
+            return Ok(Step::Wait(Error::Busy));
+        }
+        match drafts().next() {
+            Some(draft) if survey.balance.spendable >= needed => {
+                Err(unfinished(draft, "holds the coins that this one needs"))
+            }
+            _ if offer.is_whole => Err(BuildError::from(error).into()),
+            _ => Err(BuildError::from(SelectionError::Insufficient {
+                needed: Amount(needed),
+                available: Amount(spendable),
+            })
+            .into()),
+        }
+    }
+
+    /// Returns the transaction's body. Change is its last output and returns to an address that
+    /// pays, so it never looks like income.
+    pub(super) fn body(
+        &self,
+        order: &Order,
+        mut outputs: Vec<Output>,
+        selection: &Selection,
+    ) -> Result<TransactionBody, BuildError> {
+        let back = Lock::Address(selection.coins.first().map_or_else(|| self.home(), |coin| coin.owner));
+        match (order.kind, outputs.first_mut()) {
+            (Kind::Everything, Some(output)) => output.amount = selection.paid(),
+            (Kind::Merge, Some(output)) => *output = Output { amount: selection.paid(), lock: back },
+            _ => outputs.extend(selection.change.map(|amount| Output { amount, lock: back })),
+        }
+        let mut signers = BTreeSet::new();
+        signers.extend(order.cosigner());
+        for coin in &selection.coins {
+            signers.insert(self.keys.public(&coin.owner).ok_or(BuildError::KeyMissing(coin.owner))?);
+        }
+        let inputs = selection.coins.iter().map(Coin::input).collect();
+        Ok(TransactionBody { inputs, outputs, memo: order.memo.clone(), signers: signers.into_iter().collect() })
+    }
+
+    /// Raises the fee by single units until no other payment or occasion has the same txid, whose
+    /// receipt would pass for this one. Returns `None` if these coins cannot be used.
+    async fn unique(
+        &self,
+        run: &mut Run<'_>,
+        open: &Open<'_>,
+        resumed: Option<&Record>,
+        mut body: TransactionBody,
+        limits: &Limits,
+    ) -> Result<Option<Transaction>, Error> {
+        loop {
+            let attempt = unsigned(body.clone());
+            let known = match resumed.filter(|record| record.has(attempt.txid())) {
+                Some(record) if record.is_stale(attempt.txid()) => Known::Taken,
+                Some(record) if record.live().iter().any(|live| live.txid() == attempt.txid()) => Known::No,
+                _ if run.copied.contains(&attempt.txid()) => Known::Final,
+                _ => open.knows(&attempt).await?,
+            };
+            let last = remainder(run.order, &mut body).filter(|last| last.amount.units() > limits.dust_units);
+            match (known, last) {
+                (Known::No, _) => return Ok(Some(attempt)),
+                (Known::Taken, Some(last)) => last.amount = Amount(last.amount.units() - 1),
+                (Known::Taken | Known::Final, _) => {
+                    run.unusable.extend(body.outpoints());
+                    return Ok(None);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the records of this network.
+fn here<'a>(open: &'a Open<'_>) -> impl Iterator<Item = &'a Record> {
+    open.records.iter().filter(|record| !record.is_foreign)
+}
+
+/// Returns the coins that running payments and drafts hold.
+pub(super) fn reserved(open: &Open<'_>) -> BTreeSet<OutPoint> {
+    coins_of(open, |record| record.is_running() || record.facts.stage == Stage::Reserved)
+}
+
+fn coins_of(open: &Open<'_>, is_wanted: fn(&Record) -> bool) -> BTreeSet<OutPoint> {
+    let mut coins = BTreeSet::new();
+    coins.extend(here(open).filter(|record| is_wanted(record)).flat_map(Record::coins));
+    coins
+}
+
+/// Returns the coin that all attempts of a resumed payment spend.
+fn anchor(resumed: Option<&Record>) -> Option<OutPoint> {
+    if is_removed(Safeguard::SharedCoin) { None } else { resumed.and_then(Record::anchor) }
+}
+
+/// Returns whether a running payment spends the [`anchor`] of a resumed one.
+pub(super) fn is_anchor_busy(open: &Open<'_>, resumed: Option<&Record>) -> bool {
+    let mut spent = here(open).filter(|record| record.is_running()).flat_map(Record::coins);
+    anchor(resumed).is_some_and(|anchor| spent.any(|coin| coin == anchor))
+}
+
+/// Returns the output that takes what the fee leaves, if there is one.
+fn remainder<'a>(order: &Order, body: &'a mut TransactionBody) -> Option<&'a mut Output> {
+    let exists = body.outputs.len() > order.outputs.len() || matches!(order.kind, Kind::Everything | Kind::Merge);
+    if exists { body.outputs.last_mut() } else { None }
+}
+
+/// Adds the run's salt to the fee, as far as the change and `fee_max` allow.
+fn add_salt(run: &Run<'_>, body: &mut TransactionBody, fee_max: Amount, limits: &Limits) {
+    let allowed = fee_max.units().saturating_sub(body.fee().unwrap_or(fee_max).units());
+    let Some(last) = remainder(run.order, body) else { return };
+    let room = allowed.min(last.amount.units().saturating_sub(limits.dust_units));
+    last.amount = Amount(last.amount.units() - run.salt.checked_rem(room).unwrap_or_default());
+}
+
+/// Returns the target of coin selection, unless the order breaks a limit in force.
+pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
+    let limits = offer.limits;
+    let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
+    let more_signers = order.cosigner().iter().len();
+    let target = Target { outputs, memo: &order.memo, more_signers, entry_slots: offer.entry_slots, fee_rate, limits };
+    // Reword the errors with the limits now in force. `BuildError`'s own messages state the protocol's original limits.
+    check_target(target).map_err(|error| {
+        Error::Limit(match error {
+            BuildError::Dust(amount) => {
+                let [amount, least] = [amount, Amount(limits.dust_units)].map(format_time);
+                format!("{amount} TIME is below the smallest amount that can be sent, {least} TIME")
+            }
+            BuildError::BondTooSmall(amount) => {
+                let [amount, least] = [amount, Amount(limits.bond_units_min)].map(format_time);
+                format!("{amount} TIME is below the smallest bond, {least} TIME")
+            }
+            BuildError::MemoTooLong(bytes) => {
+                format!("the memo has {bytes} bytes; at most {} fit", limits.memo_bytes_max)
+            }
+            other => other.to_string(),
+        })
+    })?;
+    if !(1..=PAYEES_MAX).contains(&outputs.len()) {
+        return Err(Error::input(format!("a payment has 1 to {PAYEES_MAX} payees")));
+    }
+    Ok(target)
+}
+
+/// Chooses coins, beginning with `first`. It avoids the `doubtful` coins of unfinished payments, and
+/// the coins of payees, who would take the payment for change.
+fn select(
+    run: &Run<'_>,
+    first: Option<Coin>,
+    free: &[Coin],
+    doubtful: &BTreeSet<OutPoint>,
+    target: Target<'_>,
+) -> Result<Selection, SelectionError> {
+    let only = |is_wanted: &dyn Fn(&Coin) -> bool| Vec::from_iter(free.iter().copied().filter(|coin| is_wanted(coin)));
+    match run.order.kind {
+        Kind::Everything => choose_all(first, free, target),
+        Kind::Merge => {
+            let small = only(&|coin| !run.merged.contains(&coin.outpoint));
+            let selection = choose_all(first, if small.len() > 1 { &small } else { free }, target)?;
+            let possible = selection.paid();
+            if selection.coins.len() > 1 { Ok(selection) } else { Err(SelectionError::TooManyPieces { possible }) }
+        }
+        _ => {
+            let pays = |coin: &Coin| target.outputs.iter().any(|output| output.lock == Lock::Address(coin.owner));
+            let is_apart = |coin: &Coin| !pays(coin) || is_removed(Safeguard::OtherCoins);
+            let is_clear = |coin: &Coin| !doubtful.contains(&coin.outpoint);
+            choose_with(first, &only(&|coin| is_apart(coin) && is_clear(coin)), target)
+                .or_else(|_| choose_with(first, &only(&is_apart), target))
+                .or_else(|_| choose_with(first, free, target))
+        }
+    }
+}

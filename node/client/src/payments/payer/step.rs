@@ -1,0 +1,204 @@
+//! The state of one call that pays an order, its next steps, and its observer.
+
+use super::wallet::Wallet;
+use crate::chain::balance_cache::Recheck;
+use crate::chain::history::Sightings;
+use crate::host::Stopwatch;
+use crate::keys::{ADDRESSES_MAX, SelectionError};
+use crate::payments::journal::Record;
+use crate::payments::order::Kind;
+use crate::safeguard::{Safeguard, is_removed};
+use crate::{Error, Order, Paid};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{OutPoint, Transaction};
+
+/// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
+/// once choose the same coins, and would otherwise both take one transaction for their own.
+pub(crate) const SALTS: u64 = 8_192;
+/// Longest wait for its turn of an order that does not wait for finality. A program may start thousands at once.
+pub(super) const TURN_WAIT: Duration = Duration::from_secs(600);
+
+/// A witness of a payment's progress. `()` ignores it.
+pub trait Observer {
+    /// Learns of earlier payments of a refund, or of a request that the order completes or that has no deadline, and
+    /// so may be for many payers. Returns whether to go on.
+    fn earlier(&mut self, _earlier: &Earlier) -> bool {
+        true
+    }
+
+    /// Learns that a transaction has merged coins, so that `gathered` of the `needed` money fits
+    /// the payment.
+    fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
+
+    /// Learns that this order may have been paid before, as a request or by a copy of the wallet. The payment goes on.
+    fn warning(&mut self, _text: &str) {}
+
+    /// Sees each attempt before it leaves.
+    fn sending(&mut self, _transaction: &Transaction) {}
+
+    /// Shows or stores the result. If the process ends before this has returned, an equal order
+    /// gets the same result, and pays nothing.
+    fn paid(&mut self, _paid: &Paid) {}
+}
+
+impl Observer for () {}
+
+/// A closure observes [`sending`](Observer::sending).
+impl<F: FnMut(&Transaction)> Observer for F {
+    fn sending(&mut self, transaction: &Transaction) {
+        self(transaction);
+    }
+}
+
+/// Earlier payments of a request or refund.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Earlier {
+    /// One of the payments.
+    pub txid: Txid,
+    /// Their sum.
+    pub paid: Amount,
+    /// The amount of the request, or of the refunded payment.
+    pub due: Amount,
+    /// The amount that the order adds. `None` if it is about to be refused.
+    pub paying: Option<Amount>,
+}
+
+impl Earlier {
+    /// Returns the amount that is still due.
+    #[must_use]
+    pub fn rest(&self) -> Amount {
+        self.due.checked_sub(self.paid).unwrap_or_default()
+    }
+}
+
+/// The knowledge of one call about its order.
+pub(super) struct Run<'a> {
+    pub(super) order: &'a Order,
+    /// Whether the payment is signed and sent elsewhere.
+    pub(super) is_draft: bool,
+    pub(super) owners: Vec<Owner>,
+    /// Whether the addresses of copies of the wallet were searched for.
+    pub(super) is_searched: bool,
+    /// Coins that cannot be used, whatever a node says.
+    pub(super) unusable: BTreeSet<OutPoint>,
+    /// Equal payments that copies of the wallet have made. A node that lags still offers their coins.
+    pub(super) copied: Vec<Txid>,
+    /// Coins that merges have made for this order.
+    pub(super) merged: BTreeSet<OutPoint>,
+    /// The fees of those merges.
+    pub(super) fees: Amount,
+    /// The proofs that earlier look-ups of this request or refund have fetched.
+    pub(super) sightings: Sightings,
+    /// The sum of earlier payments that the observer has seen.
+    pub(super) approved: Amount,
+    /// Warnings that the observer has not seen yet.
+    pub(super) warnings: Vec<String>,
+    /// Units that are added to the fee.
+    pub(super) salt: u64,
+    /// Whether the last attempt leaves too few free coins for an equal payment.
+    pub(super) takes_last_coins: bool,
+    /// Time for which the call has waited for the search of another.
+    pub(super) waited: Duration,
+    /// A new attempt that is saved, and has not been signed.
+    pub(super) unsigned: Option<Txid>,
+}
+
+/// The next thing to do for an order.
+#[cfg_attr(not(target_family = "wasm"), expect(clippy::large_enum_variant, reason = "only one exists at a time"))]
+pub(super) enum Step {
+    /// The order's id has been paid and reported.
+    Paid(Paid),
+    /// An attempt of this record is final.
+    Proved(Record, Paid),
+    /// Send the record's latest attempt.
+    Send {
+        record: Record,
+        /// Whether an earlier call signed this attempt, and may have shown its txid.
+        is_repeated: bool,
+        /// Whether the attempt might defeat other records.
+        has_others: bool,
+    },
+    /// Search for further addresses.
+    Search,
+    /// Tell the observer of earlier payments.
+    Tell(Earlier),
+    /// Merge coins, until this amount fits a transaction.
+    Scattered(Amount, SelectionError),
+    /// Prepare once more, with what this try has learned.
+    Again,
+    /// Other payments have to finish first. The error applies if they take too long.
+    Wait(Error),
+}
+
+/// Returns the error for an order that depends on an unfinished record.
+pub(super) fn unfinished(record: &Record, why: impl Into<String>) -> Error {
+    Error::Unfinished { txid: record.latest().map_or(Txid([0; 32]), Transaction::txid), why: why.into() }
+}
+
+impl Order {
+    /// Returns whether only a search of all addresses finds a copy's payment. The memo finds those of other requests.
+    pub(super) fn minds_copies(&self) -> bool {
+        if self.kind == Kind::Once { self.memo.is_empty() } else { self.id.is_some() }
+    }
+}
+
+impl Wallet {
+    /// Returns whether a copy may have paid the order from an address that a node can show, and no search has found.
+    async fn needs_search(&self, order: &Order) -> Result<bool, Error> {
+        if !order.minds_copies() || !self.keys.can_grow() {
+            return Ok(false);
+        }
+        if self.counter.notes(self.chain.host()).await?.count().is_none() {
+            return Ok(true);
+        }
+        Ok(!is_removed(Safeguard::SearchAgain) && self.chain.can_show_more(self.searched_from().await?).await?)
+    }
+
+    pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
+        order.check()?;
+        self.chain.ensure_current()?;
+        // Searching for addresses that a copy of the wallet has used costs a round trip, so do it only if needed.
+        let host = self.chain.host();
+        let mut may_be_restored = self.needs_search(order).await?;
+        let watch = Stopwatch::start(host);
+        // Queue up and check again, so that of many concurrent calls only the first has to search.
+        let _turn;
+        if may_be_restored {
+            let time_limit = if order.wait.is_zero() { TURN_WAIT } else { order.wait };
+            _turn = self.queue.turn_within(host, time_limit).await.ok_or(Error::Busy)?;
+            may_be_restored = self.needs_search(order).await?;
+        }
+        let waited = watch.elapsed();
+        let is_searched = order.kind == Kind::Everything || may_be_restored;
+        let owners = match is_searched && self.keys.can_grow() {
+            true => self.search_at_least(ADDRESSES_MAX, Recheck::All).await?.0,
+            false => self.known_owners().await?,
+        };
+        Ok(Run {
+            order,
+            is_draft: false,
+            owners,
+            is_searched,
+            unusable: BTreeSet::new(),
+            copied: Vec::new(),
+            merged: BTreeSet::new(),
+            fees: Amount::ZERO,
+            sightings: Sightings::default(),
+            approved: Amount::ZERO,
+            warnings: Vec::new(),
+            takes_last_coins: false,
+            waited,
+            unsigned: None,
+            salt: if order.id.is_some() && !is_removed(Safeguard::Salt) {
+                self.chain.host().random() % SALTS
+            } else {
+                0
+            },
+        })
+    }
+}

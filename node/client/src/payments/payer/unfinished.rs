@@ -1,0 +1,344 @@
+//! Payments that are not finished: listing, cancelling, forgetting, and submitting signed drafts.
+
+use super::step::Observer;
+use super::wallet::Wallet;
+use crate::chain::history::payers;
+use crate::chain::sending::{CANCEL_MEMO, Settled, defeats, rejected};
+use crate::keys::{BuildError, Draft, check_fee, fee_limit, unsigned};
+use crate::payments::journal::{Record, Stage};
+use crate::safeguard::{Safeguard, is_removed};
+use crate::{Chain, Error, Paid};
+use std::time::Duration;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody};
+
+/// Shortest wait for the outcome of a cancellation.
+const CANCEL_WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// A payment whose outcome is unknown, or whose result has not reached its caller.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub(crate) struct Unfinished {
+    /// The order's id.
+    pub id: Option<String>,
+    /// The final attempt, or else the latest.
+    pub txid: Txid,
+    /// Its progress.
+    pub stage: Stage,
+    /// Its outputs, without the change.
+    pub outputs: Vec<Output>,
+    /// Its memo.
+    pub memo: Vec<u8>,
+    /// Date of the last try, in milliseconds since 1970 UTC. Versions up to 0.2.0 kept none.
+    pub tried_ms: Option<u64>,
+    /// Whether a process is working on it.
+    pub is_running: bool,
+    /// Whether it was made on a network that the wallet has left.
+    pub is_of_earlier_network: bool,
+}
+
+impl Unfinished {
+    fn of(record: &Record) -> Option<Self> {
+        let attempt = record.latest()?;
+        let outputs = &attempt.body.outputs;
+        let payees = if record.facts.payees > 0 { record.facts.payees } else { outputs.len().saturating_sub(1).max(1) };
+        Some(Self {
+            id: record.facts.id.clone(),
+            txid: attempt.txid(),
+            stage: record.facts.stage,
+            outputs: outputs.iter().take(payees).copied().collect(),
+            memo: attempt.body.memo.clone(),
+            tried_ms: Some(record.facts.tried_ms).filter(|time_ms| *time_ms > 0),
+            is_running: record.is_running(),
+            is_of_earlier_network: record.is_foreign,
+        })
+    }
+}
+
+impl Chain {
+    /// Sends the transactions of a signed draft as [`send`](Self::send) does. Repeating it is safe.
+    ///
+    /// # Errors
+    /// The draft is for another network, lacks a signature or would halt the chain, or `send` fails.
+    pub async fn submit(
+        &self,
+        draft: &Draft,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        let mut all = Vec::new();
+        for transaction in self.sendable(draft).await? {
+            let paid = match self.submit_one(transaction, wait, observer).await? {
+                Settled::Paid(paid) => paid,
+                Settled::Defeated(winner) => return Err(rejected(transaction.txid(), &winner)),
+            };
+            observer.paid(&paid);
+            all.push(paid);
+        }
+        Ok(all)
+    }
+
+    /// Returns the transactions of a draft, unless they lack a signature or would halt the chain.
+    async fn sendable<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
+        let transactions = self.signed_transactions(draft)?;
+        if !draft.may_halt {
+            Box::pin(self.refuse_halt(transactions)).await?;
+        }
+        Ok(transactions)
+    }
+
+    fn signed_transactions<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
+        let wanted = draft.genesis();
+        let genesis = self.network().genesis_hash;
+        if wanted != genesis {
+            return Err(Error::input(format!("the payment is for the network {wanted}, and the node is on {genesis}")));
+        }
+        if let Some(shortfall) = draft.shortfall() {
+            return Err(Error::input(format!(
+                "the group's payment has {shortfall}; another member must add one with `time-cli sign`"
+            )));
+        }
+        match draft.missing().first() {
+            None => Ok(draft.transactions()),
+            Some(key) => Err(Error::input(format!(
+                "the payment lacks the signature of the key {key}; add it with `time-cli sign` where that key is, with \
+                 --validator-key if it is a validator's"
+            ))),
+        }
+    }
+
+    async fn submit_one(
+        &self,
+        transaction: &Transaction,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Settled, Error> {
+        self.ensure_current()?;
+        let only = std::slice::from_ref(transaction);
+        if let Some(paid) = self.winner(only).await {
+            return Ok(Settled::Paid(paid));
+        }
+        self.refuse_slashed(&transaction.body.outputs).await?;
+        observer.sending(transaction);
+        // Allow the transaction's own fee, however high: the signer has seen and accepted it.
+        self.settle(transaction, only, transaction.body.fee(), wait).await
+    }
+}
+
+impl Wallet {
+    /// Returns the unfinished payments, oldest first, after asking the node for their receipts.
+    ///
+    /// # Errors
+    /// The state directory cannot be used, or no node answers.
+    pub(crate) async fn unfinished(&self) -> Result<Vec<Unfinished>, Error> {
+        let mut open = self.journal.lock().await?;
+        self.tidy(&mut open, usize::MAX).await?;
+        let mut all = Vec::new();
+        for record in &mut open.records {
+            let is_in_doubt = record.is_idle() && !record.facts.reported && record.facts.proof.is_none();
+            let paid = if is_in_doubt { self.chain.winner(record.live()).await } else { None };
+            if let Some(paid) = &paid
+                && !is_removed(Safeguard::FinalId)
+            {
+                self.journal.prove(record, paid).await?;
+            }
+            all.extend(Unfinished::of(record).map(|payment| match paid {
+                Some(Paid { txid, .. }) => Unfinished { txid, stage: Stage::Proved, ..payment },
+                None => payment,
+            }));
+        }
+        all.sort_by_key(|payment| payment.tried_ms);
+        Ok(all)
+    }
+
+    /// Gives up an unfinished payment, so that an equal order may use other coins. If a node has
+    /// kept the transaction, both can become final; [`cancel`](Self::cancel) rules that out. A
+    /// payment that is final keeps its id.
+    ///
+    /// # Errors
+    /// The state directory cannot be written.
+    pub async fn forget(&self, txid: Txid) -> Result<(), Error> {
+        self.forget_record(txid).await.map(drop)
+    }
+
+    /// Forgets a payment, and returns whether there was one.
+    pub(crate) async fn forget_record(&self, txid: Txid) -> Result<bool, Error> {
+        let mut open = self.journal.lock().await?;
+        let Some(mut record) = open.take(|record| !record.is_running() && record.has(txid)) else { return Ok(false) };
+        if record.is_idle()
+            && !is_removed(Safeguard::FinalId)
+            && let Some(paid) = self.chain.winner(record.live()).await
+        {
+            self.journal.prove(&mut record, &paid).await?;
+        }
+        self.journal.forget(record).await.map(|()| true)
+    }
+
+    /// Stops an unfinished payment by spending its coins back to the wallet. Returns the final
+    /// transaction that rules it out, or `None` if that had happened before. Its id is free again.
+    ///
+    /// # Errors
+    /// [`Error::AlreadyPaid`] if the payment is final, and [`Error::NotFinal`] if neither is proven.
+    pub async fn cancel(&self, txid: Txid, fee_rate: Option<u64>, wait: Duration) -> Result<Option<Txid>, Error> {
+        self.chain.ensure_current()?;
+        if !self.keys.can_sign() {
+            return Err(Error::input(
+                "a watch-only wallet cannot sign; use --signer or --unsigned FILE, or --forget if nobody signed",
+            ));
+        }
+        let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
+        let mut spender = None;
+        // All attempts that can still succeed share their first coin, so a cancellation of the newest normally rules
+        // out all. But it may lose to another payment that spends only one of its other coins. Older attempts may then
+        // still be valid, so go on until all of them are ruled out.
+        for attempt in attempts.iter().rev() {
+            let cancellation = self.signed(&self.cancellation(attempt, fee_rate).await?, None).await?;
+            let own = std::slice::from_ref(&cancellation);
+            let winner = match self
+                .chain
+                .settle(&cancellation, own, cancellation.body.fee(), wait.max(CANCEL_WAIT_MIN))
+                .await?
+            {
+                Settled::Paid(paid) => paid.body,
+                Settled::Defeated(winner) => winner,
+            };
+            spender = Some(winner.txid());
+            if attempts.iter().any(|attempt| attempt.body == winner) {
+                return Err(Error::AlreadyPaid(winner.txid()));
+            }
+            if defeats(&winner, &attempts) {
+                self.end_defeated(self.journal.lock().await?, &winner).await?;
+                break;
+            }
+        }
+        let mut open = self.journal.lock().await?;
+        // The journal was unlocked meanwhile. Keep the record if a retry has added an attempt that was not cancelled.
+        let is_over = |record: &Record| record.live().iter().all(|live| attempts.contains(live));
+        if let Some(record) = open.take(|record| record.is_idle() && record.has(txid) && is_over(record)) {
+            self.journal.remove(record).await?;
+        }
+        Ok(spender)
+    }
+
+    /// Returns the transaction that [`cancel`](Self::cancel) would send, to be signed elsewhere.
+    ///
+    /// # Errors
+    /// As `cancel`.
+    pub(crate) async fn draft_cancellation(&self, txid: Txid, fee_rate: Option<u64>) -> Result<Draft, Error> {
+        let attempts = self.attempts_in_doubt(txid, Duration::MAX).await?;
+        let attempt = attempts.last().ok_or_else(|| Error::input(format!("{txid} can never be final as it is")))?;
+        Ok(self.draft_of(vec![self.cancellation(attempt, fee_rate).await?]))
+    }
+
+    /// Returns the attempts of a payment that may still become final.
+    async fn attempts_in_doubt(&self, txid: Txid, lock_wait: Duration) -> Result<Vec<Transaction>, Error> {
+        let (attempts, paid) = {
+            let open = self.journal.lock_within(lock_wait).await?;
+            match open.records.iter().find(|record| record.has(txid)) {
+                Some(record) if record.is_running() => {
+                    return Err(Error::input(format!("another process is paying {txid}; stop that first")));
+                }
+                Some(record) if record.is_foreign && record.paid().is_none() => {
+                    return Err(Error::input(format!(
+                        "{txid} is of the wallet's earlier network. It was paid if carried.json or the old chain has \
+                         it; if not, give it up with --forget"
+                    )));
+                }
+                Some(record) => (Some(record.live().to_vec()), record.paid()),
+                None => (None, None),
+            }
+        };
+        let Some(attempts) = attempts else {
+            let unknown = || Error::input(format!("{txid} is not an unfinished payment of this wallet"));
+            return Err(self.chain.prove(txid).await.map_or_else(|_| unknown(), |_| Error::AlreadyPaid(txid)));
+        };
+        match paid {
+            None => self.chain.winner(&attempts).await,
+            proved => proved,
+        }
+        .map_or(Ok(attempts), |paid| Err(Error::AlreadyPaid(paid.txid)))
+    }
+
+    /// Returns the transaction that spends an attempt's coins back, for at least the same fee.
+    async fn cancellation(&self, attempt: &Transaction, fee_rate: Option<u64>) -> Result<Transaction, Error> {
+        let offer = self.coins_and_prices(&[], 1).await?;
+        let payers = payers(&attempt.body);
+        let sum = attempt.body.input_sum().unwrap_or_default();
+        let signers = attempt.body.signers.iter().filter(|key| payers.contains(&Owner::from(*key))).copied().collect();
+        let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };
+        let mut body = TransactionBody {
+            inputs: attempt.body.inputs.clone(),
+            outputs: vec![back],
+            memo: CANCEL_MEMO.to_vec(),
+            signers,
+        };
+        let bytes = unsigned(body.clone()).encoded_len();
+        let before = attempt.body.fee().unwrap_or_default();
+        let fee = offer.limits.fee_at(fee_rate.unwrap_or(offer.fee_rate), bytes, 0).max(before);
+        let amount = sum.checked_sub(fee).filter(|left| left.units() >= offer.limits.dust_units);
+        body.outputs = vec![Output { amount: amount.ok_or(BuildError::Dust(Amount::ZERO))?, ..back }];
+        check_fee(&body, fee_limit(bytes, 0).max(before))?;
+        Ok(unsigned(body))
+    }
+
+    /// Sends a signed draft as [`Chain::submit`] does, and finishes its records.
+    ///
+    /// # Errors
+    /// As `Chain::submit`, or [`Error::PaidByCopy`] unless the order was drafted with
+    /// [`again`](crate::Order::again).
+    pub async fn submit(
+        &self,
+        draft: &Draft,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        self.submit_checked(draft, false, wait, observer).await
+    }
+
+    /// Submits a draft. With `again`, a copy's payment of the same order only causes a warning.
+    pub(crate) async fn submit_checked(
+        &self,
+        draft: &Draft,
+        again: bool,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        let mut all = Vec::new();
+        for transaction in self.chain.sendable(draft).await? {
+            let txid = transaction.txid();
+            let is_own = |record: &Record| record.is_idle() && record.has(txid);
+            let is_reserved = |record: &Record| is_own(record) && record.facts.stage == Stage::Reserved;
+            let mut open = self.journal.lock().await?;
+            if let Some(mut record) = open.take(is_reserved) {
+                record.facts.again |= again;
+                Box::pin(self.check_draft(&transaction.body, draft.remarks.request, &record, &open, observer)).await?;
+                record.facts.stage = Stage::Signed;
+                record.save(None).await?;
+            }
+            drop(open);
+            let paid = match self.chain.submit_one(transaction, wait, observer).await? {
+                Settled::Paid(paid) => paid,
+                Settled::Defeated(winner) => {
+                    self.end_defeated(self.journal.lock().await?, &winner).await?;
+                    let is_same = self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
+                    return Err(if is_same { Error::AlreadyPaid(winner.txid()) } else { rejected(txid, &winner) });
+                }
+            };
+            if paid.proven.is_some() {
+                self.journal.mark_final(txid).await?;
+                self.end_defeated(self.journal.lock().await?, &paid.body).await?;
+            }
+            let record = self.journal.lock().await?.take(is_own);
+            all.push(match record {
+                Some(record) => self.report(record, paid, observer).await?,
+                None => {
+                    observer.paid(&paid);
+                    paid
+                }
+            });
+        }
+        Ok(all)
+    }
+}
