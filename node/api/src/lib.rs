@@ -9,18 +9,12 @@
 //! - Later versions add fields to answers. Programs read these types and do not construct them, and their
 //!   patterns end in `..`.
 
-/// Defines result structs. `#[non_exhaustive]` would keep the node from constructing them, so a
-/// hidden field takes its place.
+/// Defines result structs, with the traits that all of them have.
 macro_rules! results {
     ($($(#[$attribute:meta])* pub struct $name:ident { $($fields:tt)* })*) => {$(
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         $(#[$attribute])*
-        pub struct $name {
-            $($fields)*
-            #[doc(hidden)]
-            #[serde(skip)]
-            pub _more: (),
-        }
+        pub struct $name { $($fields)* }
     )*};
 }
 

@@ -184,7 +184,6 @@ impl Status {
             reason_text: None,
             never_final: None,
             hint: None,
-            _more: (),
         }
     }
 }

@@ -27,7 +27,7 @@ pub struct NodeConfig {
     /// Whether to fetch all blocks from genesis on.
     pub archive: bool,
     /// The limit on old blocks, or `None` if all stay.
-    pub(crate) retention: Option<Retention>,
+    pub retention: Option<Retention>,
     /// The validator's name and contact, if it has any.
     pub(crate) profile: Option<Profile>,
     /// Addresses to listen on.

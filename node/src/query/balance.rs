@@ -67,7 +67,7 @@ pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, Rpc
     }
     let spendable = owners.iter().map(|owner| active.get(owner).copied().unwrap_or_default()).collect();
     let funded = (0..).zip(owners).filter(|(_, owner)| active.contains_key(owner)).map(|(at, _)| at).collect();
-    Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, funded, height: state.height, _more: () })
+    Ok(BalanceSum { known_from: chain.known_from(), total, spendable, used, funded, height: state.height })
 }
 
 fn with_rewards(sums: Balance, reader: &Reader, owner: &Owner, state: &ChainState) -> Balance {
@@ -90,7 +90,6 @@ fn plus(a: Balance, b: Balance) -> Balance {
         rewards: sum(a.rewards, b.rewards),
         rewards_from: a.rewards_from.max(b.rewards_from),
         outputs: a.outputs.saturating_add(b.outputs),
-        _more: (),
     }
 }
 

@@ -109,7 +109,7 @@ impl RpcError {
 
     /// Returns the error as it appears in a response.
     pub(crate) fn to_api(&self) -> timecoin_api::Error {
-        timecoin_api::Error { code: self.code, message: self.message.clone(), data: self.data.clone(), _more: () }
+        timecoin_api::Error { code: self.code, message: self.message.clone(), data: self.data.clone() }
     }
 
     /// Creates the error for a transaction that this node does not know.

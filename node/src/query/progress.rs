@@ -39,7 +39,7 @@ pub struct Progress {
 fn cause(reason: &str, text: impl Into<String>, hint: &str) -> Cause {
     let text = text.into();
     let hint = hint.to_owned();
-    Cause { reason: reason.to_owned(), text, hint, txid: None, validators: Vec::new(), _more: () }
+    Cause { reason: reason.to_owned(), text, hint, txid: None, validators: Vec::new() }
 }
 
 fn rejection_cause(reason: &RejectReason, is_never_final: bool) -> Cause {
@@ -160,7 +160,7 @@ fn steps(outcome: &Outcome, prepared: Option<String>) -> [Step; 5] {
     let step = |number, step: &str, at: Option<Time>, text: String| {
         let after = at.zip(outcome.admitted_at).map(|(at, received)| at.micros_since(received) / 1_000);
         let time_ms = at.map(Time::millis);
-        Step { step: step.to_owned(), done: stage >= number, time_ms, after_ms: after, text, _more: () }
+        Step { step: step.to_owned(), done: stage >= number, time_ms, after_ms: after, text }
     };
     let voted = match prepared {
         Some(share) => format!("validators with {share} of the voting weight voted for it"),

@@ -71,14 +71,14 @@ pub async fn with_receipt(
     let is_due = is_wanted && finality.status.is_final;
     let issued = if is_due { fullest_receipt(reader, finality.txid).await? } else { None };
     let receipt = is_wanted.then(|| issued.map(|issued| issued.receipt.text()));
-    Ok(FinalityWithReceipt { finality, receipt, _more: () })
+    Ok(FinalityWithReceipt { finality, receipt })
 }
 
 /// Adds a payment's short receipt to its status.
 pub async fn with_short_receipt(reader: &Reader, finality: Finality) -> Result<FinalityWithReceipt, RpcError> {
     let issued =
         if finality.status.is_final { receipt(reader, finality.txid, false, Start::Short).await? } else { None };
-    Ok(FinalityWithReceipt { finality, receipt: Some(issued.map(|issued| issued.receipt.text())), _more: () })
+    Ok(FinalityWithReceipt { finality, receipt: Some(issued.map(|issued| issued.receipt.text())) })
 }
 
 /// Returns the first height of a short path to `last`. It is the parent if a wallet could probably not skip to `last`

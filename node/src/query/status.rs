@@ -68,9 +68,8 @@ pub fn finality_of(txid: Txid, outcome: &Outcome) -> Finality {
         admitted_ms: outcome.admitted_at.map(Time::millis),
         final_ms: outcome.final_at.map(Time::millis),
         finality_ms: micros.map(|micros| micros / 1_000),
-        _more: (),
     };
-    Finality { txid, status: with_path(status_of(&outcome.status), outcome.path), times, _more: () }
+    Finality { txid, status: with_path(status_of(&outcome.status), outcome.path), times }
 }
 
 /// Returns whether a restart may have hidden a payment's finality. The votes of others are not

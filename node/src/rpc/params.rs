@@ -95,7 +95,7 @@ impl FromParam for Position {
     const EXPECTED: &'static str = "{\"height\": integer, \"position\": integer}";
     fn from_param(value: &Value) -> Option<Self> {
         let height = Height::from_param(value.get("height")?)?;
-        Some(Self { height, position: u32::from_param(value.get("position")?)?, _more: () })
+        Some(Self { height, position: u32::from_param(value.get("position")?)? })
     }
 }
 

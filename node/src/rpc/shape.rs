@@ -16,7 +16,7 @@ pub fn hex_of(value: &impl Encode) -> String {
 }
 
 pub fn gaps(gaps: &Heights) -> Vec<Gap> {
-    gaps.ranges().map(|range| Gap { first: *range.start(), last: *range.end(), _more: () }).collect()
+    gaps.ranges().map(|range| Gap { first: *range.start(), last: *range.end() }).collect()
 }
 
 pub fn output(output: &Output, network: NetworkKind) -> api::Output {
@@ -26,12 +26,12 @@ pub fn output(output: &Output, network: NetworkKind) -> api::Output {
         Lock::Bond { validator, .. } => (LockKind::Bond, Some(validator)),
         Lock::Unbonding { validator, .. } => (LockKind::Unbonding, Some(validator)),
     };
-    let lock = api::Lock { kind, address: address.clone(), validator, _more: () };
-    api::Output { amount: output.amount, address, lock, _more: () }
+    let lock = api::Lock { kind, address: address.clone(), validator };
+    api::Output { amount: output.amount, address, lock }
 }
 
 fn input(&Input { outpoint, amount }: &Input) -> api::Input {
-    api::Input { txid: outpoint.txid, vout: outpoint.index, amount, address: None, lock: None, _more: () }
+    api::Input { txid: outpoint.txid, vout: outpoint.index, amount, address: None, lock: None }
 }
 
 /// Returns a transaction with one slot for each signer, and zeros in that of a group. Programs from before rule set 4
@@ -52,10 +52,10 @@ pub(crate) fn with_short_lists(committed: &CommittedBlock) -> CommittedBlock {
 }
 
 fn group(entry: &Entry) -> api::Group {
-    let member = |key: &_| api::GroupMember { key: *key, signature: entry.signature_of(key), _more: () };
+    let member = |key: &_| api::GroupMember { key: *key, signature: entry.signature_of(key) };
     let group = entry.group();
     let members = group.members().iter().map(member).collect();
-    api::Group { key: group.key(), need: group.threshold().need, members, _more: () }
+    api::Group { key: group.key(), need: group.threshold().need, members }
 }
 
 /// Returns the groups among a transaction's signers.
@@ -67,10 +67,10 @@ pub fn groups(transaction: &Transaction) -> Vec<api::Group> {
 pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase: bool) -> api::Transaction {
     let body = &transaction.body;
     let vin = match is_coinbase {
-        true => Inputs::Coinbase(vec![CoinbaseInput { coinbase: hex::encode(&body.memo), _more: () }]),
+        true => Inputs::Coinbase(vec![CoinbaseInput { coinbase: hex::encode(&body.memo) }]),
         false => Inputs::Payment(body.inputs.iter().map(input).collect()),
     };
-    let numbered = |(n, made)| NumberedOutput { n, output: output(made, network), _more: () };
+    let numbered = |(n, made)| NumberedOutput { n, output: output(made, network) };
     let short = with_short_list(transaction);
     let signatures = body.signers.iter().zip(&short.signatures);
     api::Transaction {
@@ -81,9 +81,8 @@ pub fn transaction(transaction: &Transaction, network: NetworkKind, is_coinbase:
         fee: if is_coinbase { None } else { body.fee() },
         memo: hex::encode(&body.memo),
         memo_text: if is_coinbase { None } else { memo_text(&body.memo).map(str::to_owned) },
-        signatures: signatures.map(|(&key, &signature)| api::Signature { key, signature, _more: () }).collect(),
+        signatures: signatures.map(|(&key, &signature)| api::Signature { key, signature }).collect(),
         hex: hex_of(&short),
-        _more: (),
     }
 }
 
@@ -107,7 +106,6 @@ pub fn header(header: &Header) -> api::Header {
         state: header.state,
         parent_commit: header.parent_commit,
         closing: header.closing,
-        _more: (),
     }
 }
 

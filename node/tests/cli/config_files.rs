@@ -1,7 +1,7 @@
 //! Tests of the repository's configuration files, and of the errors for invalid ones.
 
 use std::path::PathBuf;
-use timecoin_node::config::{DEFAULT_FILE, KEYS, NodeConfig, Override, Sources, load, parse};
+use timecoin_node::config::{DEFAULT_FILE, KEYS, NodeConfig, Override, Retention, Sources, load, parse};
 use timecoin_protocol::engine::Tuning;
 
 fn file_with(text: &str) -> (tempfile::TempDir, Sources) {
@@ -178,7 +178,7 @@ fn blocks_that_others_need_or_the_node_fetches_are_not_removed() {
         assert!(said.contains(cause) && !said.contains('\u{1b}'), "{said}");
     }
     let (_directory, sources) = file_with("[node]\nkeep_epochs = 12\n");
-    assert_eq!(parse(&load(&sources).unwrap()).unwrap().keep_epochs, Some(12));
+    assert_eq!(parse(&load(&sources).unwrap()).unwrap().retention, Some(Retention::Epochs(12)));
 }
 
 #[test]

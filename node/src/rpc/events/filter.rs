@@ -168,7 +168,6 @@ impl Filter {
                 round: event.block.commit.round,
                 transaction_count: event.txids.len() + 1,
                 fees: event.fees,
-                _more: (),
             })],
             Self::Finality { wanted, .. } => {
                 let wanted = |txid: &&Txid| wanted.as_ref().is_none_or(|wanted| wanted.contains(*txid));
@@ -206,6 +205,6 @@ pub fn transactions(block: &CommittedBlock) -> impl Iterator<Item = Cow<'_, Tran
 /// Returns the notification about a transaction for an address that it involves.
 pub(crate) fn movement(transaction: &Transaction, owner: &Owner, status: &Status) -> Option<Notification> {
     let (received, spends) = effect(transaction, owner)?;
-    let movement = Movement { txid: transaction.txid(), status: status_of(status), received, spends, _more: () };
+    let movement = Movement { txid: transaction.txid(), status: status_of(status), received, spends };
     Some(Notification::Movement(movement))
 }

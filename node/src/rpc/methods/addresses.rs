@@ -135,7 +135,6 @@ fn validate_address(context: &Context, args: &Args) -> Result<AddressCheck, RpcE
         owner,
         reason: error.as_ref().map(|error| address_reason(error).to_owned()),
         error: error.map(|error| error.to_string()),
-        _more: (),
     })
 }
 
@@ -154,9 +153,9 @@ fn balances(context: &Context, args: &Args) -> Result<Balances, RpcError> {
         } else {
             (context.view.chain.known_from() <= Height(1)).then_some(false)
         };
-        addresses.push(AddressBalance { address: context.address(owner), balance, used, _more: () });
+        addresses.push(AddressBalance { address: context.address(owner), balance, used });
     }
-    Ok(Balances { known_from: context.view.chain.known_from(), addresses, _more: () })
+    Ok(Balances { known_from: context.view.chain.known_from(), addresses })
 }
 
 fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
@@ -166,7 +165,7 @@ fn balance_sum(context: &Context, args: &Args) -> Result<BalanceSum, RpcError> {
 /// Returns the last block of the pinned state.
 pub(super) fn tip(context: &Context, total: Option<Amount>) -> Tip {
     let state = &context.pinned().state;
-    Tip { genesis_hash: context.view.genesis_hash, height: state.height, time_ms: state.time_ms, total, _more: () }
+    Tip { genesis_hash: context.view.genesis_hash, height: state.height, time_ms: state.time_ms, total }
 }
 
 /// Returns the tip of the pinned state if the call asks for it. A second call could reach another node (P-9).
@@ -196,7 +195,7 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
     let pool = args.optional::<u64>("pool_limit")?.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
     let tip = requested_tip(context, args, &owners)?;
     let page = history_of(context, &owners, memo.as_deref(), before, Extent { blocks, pool, outputs })?;
-    let position = |(height, position)| Position { height, position, _more: () };
+    let position = |(height, position)| Position { height, position };
     let gaps = Some(shape::gaps(&context.view.chain.gaps())).filter(|gaps| !gaps.is_empty());
     Ok(History {
         pool: page.pool.iter().map(history_entry).collect(),
@@ -207,7 +206,6 @@ fn address_history(context: &Context, args: &Args) -> Result<History, RpcError> 
         earlier: gaps.is_some().then(|| page.earlier.map(position)),
         gaps,
         tip,
-        _more: (),
     })
 }
 
@@ -228,6 +226,5 @@ fn history_entry(entry: &Entry) -> HistoryEntry {
         coinbase,
         time: block_time_ms.map(|time_ms| time_ms / 1_000),
         time_ms: block_time_ms,
-        _more: (),
     }
 }

@@ -164,18 +164,17 @@ fn chain_info(context: &Context, _: &Args) -> Result<ChainInfo, RpcError> {
         upgrade: view.upgrade.load().as_deref().map(upgrade),
         warnings,
         now_ms: crate::clock::date().millis(),
-        _more: (),
     })
 }
 
 const fn fetching(&view::Fetching { height, parts, fetched, bytes }: &view::Fetching) -> api::Fetching {
-    api::Fetching { height, parts, fetched, bytes, _more: () }
+    api::Fetching { height, parts, fetched, bytes }
 }
 
 fn upgrade(upgrade: &view::Upgrade) -> api::Upgrade {
     let view::Upgrade { set, known, since_ms, first_date_ms, ref ready, ready_weight, total_weight } = *upgrade;
     let ready = ready.iter().copied().collect();
-    api::Upgrade { set, known, since_ms, first_date_ms, ready, ready_weight, total_weight, _more: () }
+    api::Upgrade { set, known, since_ms, first_date_ms, ready, ready_weight, total_weight }
 }
 
 const fn rules(Rules { set, params, limits, .. }: &Rules) -> api::Rules {
@@ -200,7 +199,6 @@ const fn rules(Rules { set, params, limits, .. }: &Rules) -> api::Rules {
         burn_divisor: limits.burn_divisor,
         block_transactions_max: limits.block_transactions_max,
         block_bytes_max: limits.block_bytes_max,
-        _more: (),
     }
 }
 
@@ -214,7 +212,7 @@ fn export_snapshot(context: &Context, _: &Args) -> Result<Snapshot, RpcError> {
     let written = context.view.snapshots.export().map_err(|error| failed(error.to_string(), hint))?;
     let (file, SnapshotSummary { block, outputs }) = written;
     let file = file.display().to_string();
-    Ok(Snapshot { file, height: block.height, block: block.hash, checkpoint: block.to_string(), outputs, _more: () })
+    Ok(Snapshot { file, height: block.height, block: block.hash, checkpoint: block.to_string(), outputs })
 }
 
 fn block_count(context: &Context, _: &Args) -> Result<Height, RpcError> {
@@ -234,7 +232,6 @@ fn txout_set_info(context: &Context, _: &Args) -> Result<OutputSet, RpcError> {
         txouts: state.utxo_count,
         total_amount: state.supply.checked_sub(state.rewards_due()).unwrap_or_default(),
         rewards_due: state.rewards_due(),
-        _more: (),
     })
 }
 
@@ -312,7 +309,6 @@ fn block(context: &Context, args: &Args) -> Result<AtHeight<Block>, RpcError> {
         size: encoded_len(&*committed),
         transaction_count: committed.block.transactions.len() + 1,
         tx,
-        _more: (),
     })))
 }
 
@@ -328,7 +324,7 @@ fn block_header(context: &Context, args: &Args) -> Result<AtHeight<ChainHeader>,
 fn chain_header(context: &Context, committed: &CommittedBlock) -> Result<ChainHeader, RpcError> {
     let header = shape::header(&committed.block.header);
     let nextblockhash = next_hash(context, header.height)?;
-    Ok(ChainHeader { confirmations: context.confirmations(header.height.0), nextblockhash, header, _more: () })
+    Ok(ChainHeader { confirmations: context.confirmations(header.height.0), nextblockhash, header })
 }
 
 fn next_hash(context: &Context, height: Height) -> Result<Option<BlockHash>, RpcError> {
@@ -352,6 +348,5 @@ fn genesis<T>(context: &Context, verbosity: Verbosity) -> Result<AtHeight<T>, Rp
         outputs: genesis.outputs.len(),
         nextblockhash: next_hash(context, Height(0))?,
         confirmations: context.confirmations(0),
-        _more: (),
     })))
 }

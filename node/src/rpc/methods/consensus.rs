@@ -155,7 +155,6 @@ fn masternode(
         withdrawing: changes.withdrawing.get(&key).copied().unwrap_or_default(),
         name,
         contact,
-        _more: (),
     }
 }
 
@@ -163,12 +162,12 @@ fn masternode(
 fn offender(context: &Context, state: &ChainState, key: &PublicKey) -> Option<Offender> {
     let removed = state.offenders.get(key).map(|offender| (offender.kind, Some(offender.height)));
     let (kind, height) = removed.or_else(|| Some((*context.view.accused.get(key)?, None)))?;
-    Some(Offender { kind, height, _more: () })
+    Some(Offender { kind, height })
 }
 
 /// Returns the share of the blocks since the start that a validator signed (S-15).
 fn participation(&Participation { blocks, signed, .. }: &Participation) -> api::Participation {
-    api::Participation { blocks, signed, share_ppm: share_ppm(signed.into(), blocks.into()), _more: () }
+    api::Participation { blocks, signed, share_ppm: share_ppm(signed.into(), blocks.into()) }
 }
 
 fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, RpcError> {
@@ -214,7 +213,6 @@ fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, Rp
         contact,
         first_block: first_block.map(|(height, _)| height),
         first_block_ms: first_block.map(|(_, time_ms)| time_ms),
-        _more: (),
     })
 }
 
@@ -291,7 +289,6 @@ fn consensus_info(context: &Context, _: &Args) -> Result<ConsensusInfo, RpcError
         epoch_blocks: params.epoch_blocks,
         sealing: state.is_sealing(params),
         next_validators: state.set_of_next_epoch().len(),
-        _more: (),
     })
 }
 

@@ -150,6 +150,5 @@ async fn explain_transaction(context: Arc<Context>, args: Args) -> Result<Explan
         summary: progress.summary(),
         steps: progress.steps.into(),
         causes: progress.causes,
-        _more: (),
     })
 }

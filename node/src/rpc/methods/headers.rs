@@ -76,7 +76,7 @@ const HEADER_FRAME_BYTES: usize = 160;
 
 pub(super) fn validator(context: &Context, validator: &Validator) -> api::Validator {
     let payout = context.address(&validator.payout);
-    api::Validator { key: validator.key, weight: validator.weight, payout, _more: () }
+    api::Validator { key: validator.key, weight: validator.weight, payout }
 }
 
 fn validators(context: &Context, args: &Args) -> Result<Validators, RpcError> {
@@ -104,7 +104,6 @@ fn validators(context: &Context, args: &Args) -> Result<Validators, RpcError> {
         quorum_weight: set.quorum(),
         validators: set.members().iter().map(|member| validator(context, member)).collect(),
         hex: hex_of(&**set),
-        _more: (),
     })
 }
 
@@ -177,6 +176,5 @@ fn entry(header: &Header, commit: &Commit, next_validators: Option<&ValidatorSet
         header: hex_of(header),
         commit: hex_of(commit),
         next_validators: next_validators.map(hex_of),
-        _more: (),
     }
 }

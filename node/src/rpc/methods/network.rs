@@ -82,7 +82,6 @@ fn network_info(context: &Context, _: &Args) -> Result<NetworkInfo, RpcError> {
         connections_out: peers.len() - inbound,
         bootstrap: Vec::new(),
         fees: minimum_fees(context),
-        _more: (),
     };
     if !context.is_public() {
         info.localaddresses.extend(view.listening.load().iter().map(ToString::to_string));
@@ -92,7 +91,7 @@ fn network_info(context: &Context, _: &Args) -> Result<NetworkInfo, RpcError> {
 }
 
 fn bootstrap_peer(BootstrapInfo { address, connected, error }: BootstrapInfo) -> BootstrapPeer {
-    BootstrapPeer { address, connected, error, _more: () }
+    BootstrapPeer { address, connected, error }
 }
 
 fn set_network_active(context: &Context, args: &Args) -> Result<bool, RpcError> {
@@ -111,5 +110,5 @@ fn peer(info: PeerInfo, position: &Position) -> Peer {
     let id = peer_id.parse().ok();
     let relay = id.is_some_and(|id| position.upstreams.contains(&id));
     let hops = id.and_then(|id| position.hops.get(&id).copied());
-    Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, relay, hops, _more: () }
+    Peer { peer_id, address, inbound, agent, ping_us, connected_at, penalty, relay, hops }
 }

@@ -114,22 +114,12 @@ async fn add_peer(context: Arc<Context>, args: Args) -> Result<PeerAdded, RpcErr
     let address = peer_address(&text)
         .map_err(|fault| RpcError::new(code::INVALID_PARAMETER, fault.to_string(), "bad-peer-address", ADDRESS_HINT))?;
     let before = context.view.swarm.peer_control.add(address.clone()).await.map_err(peer_error)?;
-    Ok(PeerAdded {
-        peer_id: before.peer.to_string(),
-        address: address.to_string(),
-        was_connected: before.is_connected,
-        _more: (),
-    })
+    Ok(PeerAdded { peer_id: before.peer.to_string(), address: address.to_string(), was_connected: before.is_connected })
 }
 
 async fn drop_peer(context: Arc<Context>, args: Args) -> Result<PeerDropped, RpcError> {
     let before = context.view.swarm.peer_control.remove(peer_id(&args)?).await.map_err(peer_error)?;
-    Ok(PeerDropped {
-        was_connected: before.is_connected,
-        was_added: before.is_added,
-        configured: before.is_configured,
-        _more: (),
-    })
+    Ok(PeerDropped { was_connected: before.is_connected, was_added: before.is_added, configured: before.is_configured })
 }
 
 async fn ban_peer(context: Arc<Context>, args: Args) -> Result<PeerBanned, RpcError> {
@@ -139,12 +129,12 @@ async fn ban_peer(context: Arc<Context>, args: Args) -> Result<PeerBanned, RpcEr
         return Err(RpcError::out_of_range("seconds", &format!("1 to {BAN_SECONDS_MAX}")));
     }
     let before = context.view.swarm.peer_control.ban(peer, Duration::from_secs(seconds)).await.map_err(peer_error)?;
-    Ok(PeerBanned { seconds, was_connected: before.is_connected, was_banned: before.is_banned, _more: () })
+    Ok(PeerBanned { seconds, was_connected: before.is_connected, was_banned: before.is_banned })
 }
 
 async fn unban_peer(context: Arc<Context>, args: Args) -> Result<PeerUnbanned, RpcError> {
     let before = context.view.swarm.peer_control.unban(peer_id(&args)?).await.map_err(peer_error)?;
-    Ok(PeerUnbanned { was_banned: before.is_banned, _more: () })
+    Ok(PeerUnbanned { was_banned: before.is_banned })
 }
 
 async fn list_banned(context: Arc<Context>, _: Args) -> Result<Vec<Ban>, RpcError> {
@@ -154,7 +144,6 @@ async fn list_banned(context: Arc<Context>, _: Args) -> Result<Vec<Ban>, RpcErro
         peer_id: peer.to_string(),
         automatic: ban.is_automatic,
         seconds_left: ban.until.map(|until| until.saturating_duration_since(now).as_secs()),
-        _more: (),
     });
     Ok(listed.collect())
 }
@@ -162,7 +151,7 @@ async fn list_banned(context: Arc<Context>, _: Args) -> Result<Vec<Ban>, RpcErro
 fn set_log_level(_: &Context, args: &Args) -> Result<LogFilterChange, RpcError> {
     let filter: String = args.required("filter")?;
     let previous = log_filter::set(&filter).map_err(log_error)?;
-    Ok(LogFilterChange { filter, previous, _more: () })
+    Ok(LogFilterChange { filter, previous })
 }
 
 fn peer_id(args: &Args) -> Result<PeerId, RpcError> {

@@ -100,8 +100,7 @@ fn slashed_stake(context: &Context, _: &Args) -> Result<api::SlashedStake, RpcEr
     accused.sort_unstable();
     let mut slashings = BTreeMap::new();
     for (&validator, offender) in &*state.offenders {
-        slashings
-            .insert(validator, api::Slashing { validator, height: offender.height, outputs: Vec::new(), _more: () });
+        slashings.insert(validator, api::Slashing { validator, height: offender.height, outputs: Vec::new() });
     }
     // Most networks have no offender, and every export of a wallet asks.
     for (&OutPoint { txid, index: vout }, utxo) in state.bonds.iter().take_while(|_| !state.offenders.is_empty()) {
@@ -109,17 +108,10 @@ fn slashed_stake(context: &Context, _: &Args) -> Result<api::SlashedStake, RpcEr
             && let Some(slashing) = slashings.get_mut(&validator)
         {
             let height = Height(utxo.height);
-            slashing.outputs.push(api::SlashedOutput {
-                txid,
-                vout,
-                height,
-                owner,
-                amount: utxo.output.amount,
-                _more: (),
-            });
+            slashing.outputs.push(api::SlashedOutput { txid, vout, height, owner, amount: utxo.output.amount });
         }
     }
-    Ok(api::SlashedStake { height: state.height, slashings: slashings.into_values().collect(), accused, _more: () })
+    Ok(api::SlashedStake { height: state.height, slashings: slashings.into_values().collect(), accused })
 }
 
 fn coin(context: &Context, unspent: &Unspent, state: &ChainState) -> Coin {
@@ -130,7 +122,6 @@ fn coin(context: &Context, unspent: &Unspent, state: &ChainState) -> Coin {
         height: utxo.map(|utxo| utxo.height),
         confirmations: utxo.map_or(0, |utxo| state.height.next().0.saturating_sub(utxo.height)),
         coinbase: utxo.is_some_and(|utxo| utxo.coinbase),
-        _more: (),
     }
 }
 
@@ -141,7 +132,6 @@ fn entries(context: &Context, found: &[(OutPoint, Unspent)], state: &ChainState)
         coin: coin(context, unspent, state),
         spendable: unspent.is_spendable(context, state),
         burns: state.burned_of(outpoint),
-        _more: (),
     };
     found.iter().map(entry).collect()
 }
@@ -162,7 +152,7 @@ fn txout(context: &Context, args: &Args) -> Result<Option<TxOut>, RpcError> {
     if with_pool && pool.of_owner(*unspent.output().lock.owner()).any(spends) {
         return Ok(None);
     }
-    Ok(Some(TxOut { coin: Coin { status, ..coin(context, &unspent, state) }, bestblock: state.hash, _more: () }))
+    Ok(Some(TxOut { coin: Coin { status, ..coin(context, &unspent, state) }, bestblock: state.hash }))
 }
 
 /// Cursor and size of a page.
@@ -207,5 +197,5 @@ fn select(context: &Context, args: &Args) -> Result<Selection, RpcError> {
     }
     let state = &context.pinned().state;
     let (found, total) = select_coins(context, state, &owners, amount)?;
-    Ok(Selection { coins: entries(context, &found, state), total, enough: total >= amount, _more: () })
+    Ok(Selection { coins: entries(context, &found, state), total, enough: total >= amount })
 }

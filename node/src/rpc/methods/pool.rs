@@ -74,7 +74,6 @@ fn mempool_info(context: &Context, _: &Args) -> Result<PoolInfo, RpcError> {
         contested: gauges.pool_contested,
         orphans: gauges.orphans,
         fees: minimum_fees(context),
-        _more: (),
     })
 }
 
@@ -86,7 +85,6 @@ pub(super) fn minimum_fees(context: &Context) -> MinimumFees {
         minfee: Amount(rate.saturating_mul(limits.priced_bytes_min)),
         minfee_per_byte: Amount(rate),
         minfee_per_new_output: Amount(rate.saturating_mul(limits.priced_bytes_per_new_output)),
-        _more: (),
     }
 }
 
@@ -128,7 +126,7 @@ fn pool_entry(pool: &view::Pool, entry: &PoolEntry) -> api::PoolEntry {
     status.conflict.get_or_insert(entry.admitted.conflict);
     let size = entry.admitted.bytes;
     let fee = entry.admitted.fee;
-    api::PoolEntry { status, size, fee, time: time_ms / 1_000, time_ms, depends, _more: () }
+    api::PoolEntry { status, size, fee, time: time_ms / 1_000, time_ms, depends }
 }
 
 fn estimate_fee(context: &Context, args: &Args) -> Result<FeeEstimate, RpcError> {
@@ -143,7 +141,7 @@ fn estimate_fee(context: &Context, args: &Args) -> Result<FeeEstimate, RpcError>
     let minimum = limits.fee_at(least, size, 1); // a payment with change from one coin
     // Round up, so that the fee never falls just short of the rate.
     let fee = rate_milli.saturating_mul(limits.priced_bytes(size, 1)).div_ceil(1_000);
-    Ok(FeeEstimate { fee: Amount(fee), minimum, fee_per_byte_milli: Amount(rate_milli), bytes: size as u64, _more: () })
+    Ok(FeeEstimate { fee: Amount(fee), minimum, fee_per_byte_milli: Amount(rate_milli), bytes: size as u64 })
 }
 
 /// Returns the fee rate that gets `size` bytes into the next block, in thousandths of a unit per

@@ -70,5 +70,5 @@ async fn get_receipt(context: Arc<Context>, args: Args) -> Result<Receipt, RpcEr
         return Err(RpcError::new(code::MISC, "the receipt is too long", "too-long", hint));
     }
     let checkpoint = checkpoint.map(|checkpoint| checkpoint.to_string());
-    Ok(Receipt { txid, receipt: receipt.text(), height, checkpoint, _more: () })
+    Ok(Receipt { txid, receipt: receipt.text(), height, checkpoint })
 }

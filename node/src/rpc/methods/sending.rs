@@ -225,10 +225,7 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
     }
     answers.extend(join_all(sending).await);
     let refused = |not_sent: NotSent| {
-        Submission::Refused(Failure {
-            error: not_sent.into_error().naming_blocks(&context.view.chain).to_api(),
-            _more: (),
-        })
+        Submission::Refused(Failure { error: not_sent.into_error().naming_blocks(&context.view.chain).to_api() })
     };
     Ok(answers.into_iter().map(|(_, answer)| answer.map_or_else(refused, Submission::Accepted)).collect())
 }
@@ -279,6 +276,5 @@ async fn verdict(context: &Context, transaction: Transaction, max_fee: Option<Am
         conflict: admitted.map(|admitted| admitted.conflict),
         reject_reason,
         reject_details,
-        _more: (),
     })
 }

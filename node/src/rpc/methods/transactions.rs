@@ -188,11 +188,9 @@ fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<(KnownTran
     };
     let Pinned { chain, pool, .. } = &*context.pinned();
     if let Some(entry) = pool.get(txid) {
-        let location =
-            Location { confirmations: 0, blockhash: None, position: None, time: None, time_ms: None, _more: () };
+        let location = Location { confirmations: 0, blockhash: None, position: None, time: None, time_ms: None };
         let transaction = shape(&entry.transaction, false);
-        let known =
-            KnownTransaction { transaction, status: status_name(&entry.status), height: None, location, _more: () };
+        let known = KnownTransaction { transaction, status: status_name(&entry.status), height: None, location };
         return Ok((known, shape::groups(&entry.transaction)));
     }
     let stored = chain.transaction(txid)?.ok_or_else(RpcError::unknown_transaction)?;
@@ -203,11 +201,10 @@ fn find(context: &Context, txid: &Txid, with_entries: bool) -> Result<(KnownTran
         position: Some(stored.position),
         time: Some(time_ms / 1_000),
         time_ms: Some(time_ms),
-        _more: (),
     };
     let transaction = shape(&stored.transaction, stored.position == 0);
     let height = Some(stored.height);
-    let known = KnownTransaction { transaction, status: StatusName::Committed, height, location, _more: () };
+    let known = KnownTransaction { transaction, status: StatusName::Committed, height, location };
     Ok((known, shape::groups(&stored.transaction)))
 }
 
@@ -235,7 +232,7 @@ fn transaction(context: &Context, args: &Args) -> Result<TransactionDetails, Rpc
         None => context.pinned().pool.get(&txid).ok_or_else(RpcError::unknown_transaction)?.outcome(),
     };
     let api::Finality { status, times, .. } = current_finality(context, txid, &outcome);
-    Ok(TransactionDetails { transaction, location, status, times, groups, _more: () })
+    Ok(TransactionDetails { transaction, location, status, times, groups })
 }
 
 /// Adds the owner and the lock of the output that an input spends.

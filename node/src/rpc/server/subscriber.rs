@@ -197,7 +197,7 @@ impl Subscriber {
             // The events of the block's payments are still to come.
             progress.next = height;
             if self.filter.owner().is_some() {
-                self.notify(&answer(ResumeHeight { next: height, _more: () })?.to_string()).await?;
+                self.notify(&answer(ResumeHeight { next: height })?.to_string()).await?;
             }
         }
         Ok(true)
