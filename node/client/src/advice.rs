@@ -93,7 +93,7 @@ impl RpcFailure {
                  reads its rpc.credentials_file only when it starts"
             }
             Self::Refused(rejection) => return rejection.data.get("hint").and_then(Value::as_str).map(printable),
-            Self::Url { .. } | Self::Forbidden { .. } | Self::Answer { .. } | Self::Outdated => return None,
+            Self::Url { .. } | Self::Forbidden { .. } | Self::Answer { .. } | Self::Outdated(_) => return None,
         };
         Some(hint.to_owned())
     }

@@ -58,7 +58,7 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
             "; name its cookie file in `cookie`, with USER@ in a remote `rpc`, or use its public endpoint",
         ),
         Error::Rpc(RpcFailure::Forbidden { .. }) => ("access-denied", ""),
-        Error::Rpc(RpcFailure::Refused(_) | RpcFailure::Answer { .. } | RpcFailure::Outdated) => ("refused", ""),
+        Error::Rpc(RpcFailure::Refused(_) | RpcFailure::Answer { .. } | RpcFailure::Outdated(_)) => ("refused", ""),
         Error::Rpc(_) => ("unreachable", ""),
         Error::Unproven { .. } => ("unproven", "; add another node to `rpc`"),
         Error::OtherNetwork { .. } => {

@@ -52,8 +52,16 @@ impl Chain {
         Ok(best)
     }
 
-    /// Asks the present node.
+    /// Asks the present node, or the next if that is too old.
     pub(crate) async fn survey_once(&self, owners: &[Owner]) -> Result<Survey, RpcFailure> {
-        self.client().survey(&self.addresses(owners), |view| self.ensure_same_network(view)).await
+        let client = self.client();
+        let last = client.turn() + client.node_count() - 1;
+        loop {
+            let turn = client.turn();
+            match client.survey(&self.addresses(owners), |view| self.ensure_same_network(view)).await {
+                Err(RpcFailure::Outdated(_)) if turn < last => client.leave(turn),
+                survey => return survey,
+            }
+        }
     }
 }

@@ -64,9 +64,9 @@ pub enum RpcFailure {
         /// The unexpected field.
         what: &'static str,
     },
-    /// The node lacks a call or a field that the last release has.
-    #[error("the node is too old for this wallet; upgrade it, or ask another one")]
-    Outdated,
+    /// The node lacks this method, or a part of it that the last release has.
+    #[error("the node is too old for this wallet; upgrade it, or ask another one. If it is not, a gateway hides {0}")]
+    Outdated(&'static str),
 }
 
 /// The cause of [`RpcFailure::Unusable`].
@@ -124,7 +124,7 @@ impl RpcFailure {
         match self {
             Self::Unreachable { .. } | Self::Unusable { .. } | Self::NoCookie(_) => Exit::Unreachable,
             Self::Url { .. } | Self::Access { .. } | Self::Forbidden { .. } => Exit::Usage,
-            Self::Refused(_) | Self::Answer { .. } | Self::Outdated => Exit::Runtime,
+            Self::Refused(_) | Self::Answer { .. } | Self::Outdated(_) => Exit::Runtime,
         }
     }
 }

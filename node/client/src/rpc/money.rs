@@ -139,7 +139,7 @@ impl Client {
         for (answer, part) in answers.into_iter().zip(parts()) {
             let answer = answer.of_present_node()?;
             if answer.refusal().is_none() && answer.field::<u64>("height").is_none() {
-                return Err(RpcFailure::Outdated);
+                return Err(RpcFailure::Outdated(method));
             }
             let sum: BalanceSum = answer.parse()?;
             survey.height = survey.height.min(sum.height.0);

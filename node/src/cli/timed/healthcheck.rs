@@ -13,7 +13,8 @@ use serde_json::json;
 use std::io::{Error, ErrorKind};
 use std::path::PathBuf;
 use std::time::Duration;
-use ureq::http::Uri;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 /// Maximum response size, in bytes.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
@@ -37,12 +38,13 @@ pub struct HealthcheckArgs {
 
 impl HealthcheckArgs {
     /// Runs the command.
-    pub fn run(&self, output: Output) -> Result<Exit, Failure> {
+    pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         let (url, expected) = self.target()?;
-        let uri = health_uri(&url)?;
-        let host = uri.authority().map(ToString::to_string).unwrap_or_default();
-        let Answer { status, node, mut body } = ask(uri, Duration::from_secs(self.timeout))
-            .map_err(|source| Failure::Unreachable { url: url.clone(), source })?;
+        let (host, path) = split(&url)?;
+        let answer = tokio::time::timeout(Duration::from_secs(self.timeout), ask(host, path));
+        let answer = answer.await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+        let Answer { status, node, mut body } =
+            answer.map_err(|source| Failure::Unreachable { url: url.clone(), source })?;
         let mut ready = (200..300).contains(&status);
         if let Some(([peer, file], [own_peer, own_file])) = node.zip(expected)
             && peer != own_peer
@@ -83,18 +85,22 @@ impl HealthcheckArgs {
 }
 
 /// Returns the text of the check `files` of the node whose metrics are at `listen`, if it has one.
-pub(super) fn files_warning(listen: std::net::SocketAddr) -> Option<String> {
-    let uri = format!("http://{}/healthz?verbose", crate::cli::own_address(listen)).parse().ok()?;
-    let answer = ask(uri, Duration::from_secs(3)).ok()?;
+pub(super) async fn files_warning(listen: std::net::SocketAddr) -> Option<String> {
+    let host = crate::cli::own_address(listen).to_string();
+    let answer = tokio::time::timeout(Duration::from_secs(3), ask(&host, "/healthz?verbose")).await.ok()?.ok()?;
     answer.body.lines().find_map(|line| Some(line.split_once("] files: ")?.1.to_owned()))
 }
 
-/// Parses an `http://` URL with a port. Without a path, it means `/readyz`.
-fn health_uri(url: &str) -> Result<Uri, Misuse> {
-    let has_path = url.matches('/').count() > 2;
-    let uri = format!("{url}{}", if has_path { "" } else { "/readyz" }).parse::<Uri>().ok();
-    uri.filter(|uri| uri.scheme_str() == Some("http") && uri.port().is_some())
-        .ok_or_else(|| Misuse::HealthUrl(url.to_owned()))
+/// Splits an `http://` URL into host (with port) and path.
+fn split(url: &str) -> Result<(&str, &str), Misuse> {
+    let malformed = || Misuse::HealthUrl(url.to_owned());
+    let rest = url.strip_prefix("http://").ok_or_else(malformed)?;
+    let at = rest.find('/').unwrap_or(rest.len());
+    let (host, path) = (rest.get(..at).unwrap_or_default(), rest.get(at..).unwrap_or_default());
+    if !host.contains(':') || url.contains(char::is_whitespace) {
+        return Err(malformed());
+    }
+    Ok((host, if path.is_empty() { "/readyz" } else { path }))
 }
 
 struct Answer {
@@ -104,21 +110,19 @@ struct Answer {
     body: String,
 }
 
-/// Asks the server itself, whatever proxy the environment names.
-fn ask(uri: Uri, timeout: Duration) -> Result<Answer, Error> {
-    let failed = |error| match error {
-        ureq::Error::Timeout(_) => ErrorKind::TimedOut.into(),
-        error => error.into_io(),
-    };
-    let config = ureq::get(uri).config().proxy(None).max_redirects(0).http_status_as_error(false);
-    // A timeout for the whole call would need a thread, which a container at its limit cannot start.
-    let limit = Some(timeout);
-    let config = config.timeout_connect(limit).timeout_recv_response(limit).timeout_recv_body(limit);
-    let mut response = config.build().call().map_err(failed)?;
-    let identity = response.headers().get(IDENTITY_HEADER).and_then(|value| value.to_str().ok()?.split_once(' '));
-    let node = identity.map(|(peer, file)| [peer, file].map(str::to_owned));
-    let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).lossy_utf8(true).read_to_string();
-    Ok(Answer { status: response.status().as_u16(), node, body: body.map_err(failed)? })
+/// Sends one HTTP/1.0 request and reads until the connection closes. `ureq` could bound the whole call only with a
+/// thread, which a container at its limit cannot start.
+async fn ask(host: &str, path: &str) -> Result<Answer, Error> {
+    let mut stream = TcpStream::connect(host).await?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes()).await?;
+    let mut bytes = Vec::new();
+    stream.take(ANSWER_BYTES_MAX).read_to_end(&mut bytes).await?;
+    let text = String::from_utf8_lossy(&bytes);
+    let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text.as_ref(), ""));
+    let status = head.strip_prefix("HTTP/").and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok());
+    let status = status.ok_or(ErrorKind::InvalidData)?;
+    let node = head.lines().find_map(|line| line.strip_prefix(IDENTITY_HEADER)?.strip_prefix(": ")?.split_once(' '));
+    Ok(Answer { status, node: node.map(|(peer, file)| [peer, file].map(str::to_owned)), body: body.to_owned() })
 }
 
 #[cfg(test)]
@@ -126,11 +130,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_needs_plain_http_and_a_port() {
-        assert_eq!(health_uri("http://127.0.0.1:1/livez").unwrap(), "http://127.0.0.1:1/livez");
-        assert_eq!(health_uri("http://[::1]:1").unwrap(), "http://[::1]:1/readyz");
+    fn a_url_is_split_into_host_and_path() {
+        assert_eq!(split("http://127.0.0.1:1/livez"), Ok(("127.0.0.1:1", "/livez")));
+        assert_eq!(split("http://[::1]:1"), Ok(("[::1]:1", "/readyz")));
         for url in ["https://127.0.0.1:1/", "127.0.0.1:1", "http://localhost/", "http://a:1/x y"] {
-            assert!(health_uri(url).is_err(), "{url}");
+            assert!(split(url).is_err(), "{url}");
         }
     }
 }

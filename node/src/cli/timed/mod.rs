@@ -146,7 +146,7 @@ async fn dispatch(line: Timed, output: Output) -> Result<Exit, Failure> {
         Command::Snapshot(command) => command.run(output),
         Command::Db(command) => command.run(output),
         Command::Config(command) => command.run(output),
-        Command::Healthcheck(args) => args.run(output),
+        Command::Healthcheck(args) => args.run(output).await,
         Command::Completions(args) => Ok(args.run::<Timed>()),
     }
 }

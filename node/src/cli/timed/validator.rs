@@ -39,7 +39,7 @@ impl ValidatorCommand {
         let status = client.call("masternodestatus", json!([])).await;
         // The cookie may be gone with the whole data directory. The health checks need no password.
         if let (Err(RpcFailure::Access { .. }), Some(listen)) = (&status, config.metrics)
-            && let Some(warning) = super::healthcheck::files_warning(listen)
+            && let Some(warning) = super::healthcheck::files_warning(listen).await
         {
             return Err(Failure::input(warning));
         }

@@ -2,7 +2,7 @@
 
 use crate::shop::books::{added_up, next_second};
 use crate::shop::net::{ANN, BOB, Net, SHOP, TIME, by};
-use crate::shop::proxy::{forward, liar, respond, serve};
+use crate::shop::proxy::{forward, liar, respond, serve, unknown_method};
 use crate::shop::traffic::{Customers, PRICE, Till};
 use serde_json::{Value, json};
 use std::io;
@@ -157,4 +157,14 @@ fn each_payment_is_reported_once_and_the_books_add_up() {
 #[ignore = "takes minutes"]
 fn each_of_1000_payments_is_reported_once_and_40_exports_add_up() {
     sell_behind_random_routes(1_000, 40);
+}
+
+/// Regression test: a node that was too old kept the wallet from asking the next one.
+#[test]
+fn a_node_that_is_too_old_is_passed_over() {
+    let net = Net::new();
+    let old = liar(&net, |call, honest| if call["method"] == "sumbalances" { unknown_method() } else { honest() });
+    let balance = format!("{} balance --rpc {old}", net.by(ANN));
+    net.cli(&balance).fails_with("a gateway hides sumbalances");
+    net.cli(&format!("{balance},{}", liar(&net, |_, honest| honest()))).ok();
 }

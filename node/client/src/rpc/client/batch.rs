@@ -35,7 +35,7 @@ impl Answer {
     /// Fails if the node lacks the method or a parameter. The caller must have checked the parameters' values.
     pub(crate) fn of_present_node(self) -> Result<Self, RpcFailure> {
         match self.refusal() {
-            Some(Refusal::UnknownMethod | Refusal::BadParameter) => Err(RpcFailure::Outdated),
+            Some(Refusal::UnknownMethod | Refusal::BadParameter) => Err(RpcFailure::Outdated(self.method)),
             _ => Ok(self),
         }
     }
@@ -69,9 +69,9 @@ impl View {
     /// Parses the answer to `getblockchaininfo`. A node that is not current counts as catching up.
     fn of(url: &str, answer: Value) -> Result<Self, RpcFailure> {
         let answer = Answer { method: INFO, result: Ok(answer) };
-        let is_current: bool = answer.field("current").ok_or(RpcFailure::Outdated)?;
+        let is_current: Option<bool> = answer.field("current");
         let mut info: ChainInfo = answer.parse()?;
-        info.initialblockdownload |= !is_current;
+        info.initialblockdownload |= !is_current.ok_or(RpcFailure::Outdated(INFO))?;
         Ok(Self { url: url.to_owned(), info })
     }
 
