@@ -69,15 +69,15 @@ impl Arguments {
         self.0.get(name).is_some_and(|value| value == word) && self.0.remove(name).is_some()
     }
 
-    pub(super) fn optional<T: FromStr<Err: Display>>(&mut self, name: &str) -> Result<Option<T>, Error> {
+    pub(super) fn optional<T: FromStr<Err: Display + 'static>>(&mut self, name: &str) -> Result<Option<T>, Error> {
         self.optional_text(name)?.map(|text| parsed(name, &text)).transpose()
     }
 
-    pub(super) fn parsed<T: FromStr<Err: Display>>(&mut self, name: &str) -> Result<T, Error> {
+    pub(super) fn parsed<T: FromStr<Err: Display + 'static>>(&mut self, name: &str) -> Result<T, Error> {
         required(name, self.optional(name)?)
     }
 
-    pub(super) fn list<T: FromStr<Err: Display>>(&mut self, name: &str) -> Result<Vec<T>, Error> {
+    pub(super) fn list<T: FromStr<Err: Display + 'static>>(&mut self, name: &str) -> Result<Vec<T>, Error> {
         self.texts(name)?.iter().map(|text| parsed(name, text)).collect()
     }
 
@@ -87,8 +87,14 @@ impl Arguments {
     }
 }
 
-fn parsed<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Error> {
-    clean_text(text).parse().map_err(|error| Error::input(format!("`{name}`: {error}")))
+fn parsed<T: FromStr<Err: Display + 'static>>(name: &str, text: &str) -> Result<T, Error> {
+    clean_text(text).parse().map_err(|error: T::Err| {
+        let fact = format!("`{name}`: {error}");
+        match (&error as &dyn std::any::Any).downcast_ref() {
+            Some(&Error::Usage { remedy, .. }) => Error::Usage { fact, remedy },
+            _ => Error::input(fact),
+        }
+    })
 }
 
 /// Returns an object. It compiles to much less code than `json!`.
