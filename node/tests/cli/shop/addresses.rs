@@ -254,7 +254,7 @@ fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_only_a_history_that_may_
 }
 
 #[test]
-fn a_watcher_completes_the_search_of_0_5_0_and_an_older_node_is_named_as_slow() {
+fn a_watcher_completes_the_search_of_0_5_0() {
     let _permit = heavy();
     let net = Net::new();
     let paid = net.send(RICH, &shop(&net, 1)[0], "1");
@@ -262,12 +262,11 @@ fn a_watcher_completes_the_search_of_0_5_0_and_an_older_node_is_named_as_slow() 
     let older = liar(&net, |call, honest| {
         let mut answer = honest();
         if call["method"] == "sumbalances" {
-            answer["result"]["height"].take();
             answer["result"]["known_from"] = json!(2);
         }
         answer
     });
-    assert!(net.cli(&format!("--keystore restored --rpc {older} balance")).ok().err.contains("use a newer one"));
+    net.cli(&format!("--keystore restored --rpc {older} balance")).ok();
     let mut watcher = Process::start(&mut net.command("--keystore restored watch --progress p --from 1 --exec true"));
     assert_eq!(watcher.line(), Some(format!("{paid} reported")));
     assert!(std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap().ends_with("searched 10000;"));

@@ -166,5 +166,6 @@ fn a_node_that_is_too_old_is_passed_over() {
     let old = liar(&net, |call, honest| if call["method"] == "sumbalances" { unknown_method() } else { honest() });
     let balance = format!("{} balance --rpc {old}", net.by(ANN));
     net.cli(&balance).fails_with("a gateway hides sumbalances");
-    net.cli(&format!("{balance},{}", liar(&net, |_, honest| honest()))).ok();
+    let cookies = format!("--cookie {} ", net.cookie().display()).repeat(2);
+    net.cli(&format!("{cookies} {balance},{}", net.url())).ok();
 }

@@ -202,8 +202,10 @@ fn the_wallet_keeps_to_the_limits_that_the_node_names() {
     until("rule set 2", || net.call("getblockchaininfo", json!([]))["rules"]["memo_bytes_max"] == 256);
     let line = format!("{} pay timecoin:{}?amount=1&reference={}", by(ANN), net.address(SHOP), "x".repeat(256));
     let mut stricter = net.call("getblockchaininfo", json!([]))["rules"].clone();
+    let mut shorter = stricter.clone();
     stricter["dust_units"] = json!(2 * TIME);
-    for (rules, reason) in [(Value::Null, "at most 80 fit"), (stricter, "can be sent, 2 TIME")] {
+    shorter["memo_bytes_max"] = json!(80);
+    for (rules, reason) in [(shorter, "at most 80 fit"), (stricter, "can be sent, 2 TIME")] {
         let url = liar(&net, move |_, honest| {
             let mut answer = honest();
             answer.pointer_mut("/result/rules").into_iter().for_each(|named| *named = rules.clone());

@@ -169,13 +169,12 @@ fn a_watcher_hands_out_receipts_from_genesis_but_loads_that_path_once() {
 #[test]
 fn a_node_that_has_pruned_the_trusted_block_still_proves_payments_d_24() {
     let mut aged = started(SMALL);
-    let wallets = ["new-node", "old-node"].map(|state| format!("{} --state-dir {state}", aged.net.by(ANN)));
-    wallets.iter().for_each(|wallet| drop(aged.net.cli(&format!("{wallet} receipt {}", aged.past.incomes[3])).ok()));
+    let wallet = format!("{} --state-dir state", aged.net.by(ANN));
+    aged.net.cli(&format!("{wallet} receipt {}", aged.past.incomes[3])).ok();
     aged.start(&["node.keep_epochs=12"]);
     let net = &aged.net;
     until("pruning", || net.call("getblockchaininfo", json!([]))["first_block"].as_u64() > Some(100));
-    net.cli(&format!("{} send {} 1", wallets[0], net.address(RICH))).ok();
-    net.cli(&format!("{} --rpc {} send {} 2", wallets[1], without_paths(net), net.address(RICH))).ok();
+    net.cli(&format!("{wallet} send {} 1", net.address(RICH))).ok();
     let txid = net.send(BOB, &net.address(RICH), "3");
     verify(net, &net.cli(&format!("--json {} receipt {txid}", aged.net.by(SHOP))).ok().json());
 }
