@@ -39,7 +39,7 @@ fn the_document_has_every_table() {
         let database = DatabaseFile::on(file, InMemoryBackend::new()).unwrap();
         match file {
             StoreFile::Blocks => table::fill(&database, genesis.hash()).unwrap(),
-            _ => write_genesis(&database, &genesis, &state, file.version()).unwrap(),
+            _ => write_genesis(&database, &genesis, &state).unwrap(),
         }
         let read = database.begin_read().unwrap();
         let names: Vec<String> = read.list_tables().unwrap().map(|table| table.name().to_owned()).collect();

@@ -43,7 +43,7 @@ pub enum DbCommand {
     Compact(FileFlags),
     /// Remove old blocks, also on a full disk. They are gone for good, so an archive refuses.
     Prune(Prune),
-    /// Switch to the latest layouts, which need fewer writes. Older programs then refuse the directory.
+    /// Store further blocks in blocks/, which needs fewer writes. From rule set 3 on, every node does.
     Migrate(FileFlags),
 }
 
@@ -371,10 +371,7 @@ fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     let (config, maintenance) = open(flags)?;
     let is_changed = maintenance.migrate(&read_genesis(&config.genesis)?)?;
     output.result(&json!({"event": "migrated", "changed": is_changed}), || match is_changed {
-        true => {
-            "new blocks go to blocks/, and the ledger has the latest layout; older programs now refuse this directory"
-                .to_owned()
-        }
+        true => "new blocks go to blocks/".to_owned(),
         false => "the files have the latest layouts already; nothing was changed".to_owned(),
     });
     Ok(Exit::Ok)

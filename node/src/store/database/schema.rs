@@ -20,9 +20,8 @@ pub(crate) const BLOCKS_VERSION_RULES_1: u32 = 9;
 const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
 /// Highest version of `ledger.redb`: its indexes have levels (D-34).
 pub(crate) const LEDGER_VERSION: u32 = 11;
-/// Version of a `ledger.redb` whose indexes are single tables. It stays until the operator migrates it, so that older
-/// programs still open the file.
-pub(crate) const LEDGER_VERSION_FLAT: u32 = 10;
+/// Version of a `ledger.redb` whose indexes are single tables. These become the lowest levels as they are.
+const LEDGER_VERSION_FLAT: u32 = 10;
 /// Layout version of journals and vote histories.
 pub(crate) const JOURNAL_VERSION: u32 = 9;
 /// Version of a journal or vote history that has held the entry of a group (U-7).
@@ -129,11 +128,6 @@ pub(crate) fn raise_version(transaction: &WriteTransaction, version: u32) -> Res
     } else {
         Ok(())
     }
-}
-
-/// Returns whether the ledger with this table `meta` may have levels in its indexes (D-34).
-pub(crate) fn has_levels(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<bool, redb::Error> {
-    Ok(version_in(meta)? > Some(LEDGER_VERSION_FLAT))
 }
 
 fn version_in(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<Option<u32>, redb::Error> {

@@ -190,10 +190,8 @@ fn serve(published: &Published) {
         Phase::Finishing => published.overlay().layers().is_empty(),
         Phase::Ended => false,
     };
-    let mut is_advised = advise_migration(published);
     while changed.wait_while(lock(state), is_idle).unwrap_or_else(PoisonError::into_inner).phase != Phase::Ended {
         let outcome = published.checkpoint_rows(CHECKPOINT_ROWS);
-        is_advised = is_advised || advise_migration(published);
         let mut state = lock(state);
         match outcome {
             Err(error) if state.phase != Phase::Ended => return published.fail(error),
@@ -201,18 +199,6 @@ fn serve(published: &Published) {
         }
         changed.notify_all();
     }
-}
-
-/// Tells the operator if checkpoints would be much cheaper in the latest layout. Returns whether it has.
-fn advise_migration(published: &Published) -> bool {
-    let should_migrate = published.overlay().base().should_migrate();
-    if should_migrate {
-        tracing::warn!(
-            "this ledger is large, and would need far fewer writes in the latest layout: stop the node, and run \
-             `timed db migrate`. It takes seconds, but versions up to 0.5.0 then refuse the data"
-        );
-    }
-    should_migrate
 }
 
 /// Ends all waits for the thread, even if it panics.

@@ -10,7 +10,7 @@ use super::tables::{
 use super::totals::{Total, Totals};
 use super::undo::Undo;
 use crate::store::blocks::{BlockFiles, BlockStore, Heights};
-use crate::store::database::schema::{META, has_levels, rules_after};
+use crate::store::database::schema::{META, rules_after};
 use crate::store::{StoreError, StoreFile};
 use redb::{Database, ReadOnlyTable, ReadableDatabase};
 use std::fmt;
@@ -26,9 +26,6 @@ use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::trust::SignedHeader;
 use timecoin_protocol::validator::{Epoch, Height, ValidatorSet};
-
-/// Number of index rows from which a migration is advised. They fill about as many pages as a checkpoint changes rows.
-const FLAT_ROWS_MAX: u64 = 1_000_000;
 
 /// The first height of an epoch, and its validators.
 #[derive(Clone, Debug)]
@@ -69,7 +66,6 @@ fn height_in(meta: &ReadOnlyTable<&'static str, &'static [u8]>, key: &str) -> Re
 pub struct Base {
     state: ChainState,
     begin: Height,
-    has_levels: bool,
     pub(in crate::store) totals: Totals,
     /// Cached, because the path that holds it can be long.
     first_block_ms: OnceLock<Option<u64>>,
@@ -95,7 +91,6 @@ impl Base {
         Ok(Self {
             state,
             begin: height_in(&meta, META_BEGIN)?,
-            has_levels: has_levels(&meta)?,
             totals: Totals::default(),
             first_block_ms: OnceLock::new(),
             meta,
@@ -179,12 +174,6 @@ impl Base {
     /// snapshot that this ledger took, or of the last marker that pruning has removed, or 0 (D-24).
     pub fn begin(&self) -> Height {
         self.begin
-    }
-
-    /// Returns whether the indexes are single tables, and so large that levels would save much (D-34).
-    pub(crate) fn should_migrate(&self) -> bool {
-        let rows = self.owner_utxos.rows + self.transactions.rows + self.owner_transactions.rows;
-        !self.has_levels && rows >= FLAT_ROWS_MAX
     }
 
     /// Returns the undo data of the checkpoint's block, if it has any.

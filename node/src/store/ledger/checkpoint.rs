@@ -69,14 +69,13 @@ pub fn write_genesis(
     database: &Database,
     genesis: &Genesis,
     state: &ChainState,
-    version: u32,
 ) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     let earlier: Vec<_> = transaction.list_tables()?.collect();
     for table in earlier {
         transaction.delete_table(table)?;
     }
-    write_network(&transaction, version, genesis.hash())?;
+    write_network(&transaction, StoreFile::Ledger.version(), genesis.hash())?;
     write_new(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     write_first(&transaction, state)?;
     Ok(transaction.commit()?)

@@ -187,7 +187,7 @@ mod tests {
         let genesis = devnet("sweep", 60, [bond(key(1, 0).public(), BOND_UNITS_MIN)]);
         let state = ChainState { height: Height(BLOCKS), ..genesis_state(&genesis).unwrap() };
         let database = DatabaseFile::on(StoreFile::Ledger, InMemoryBackend::new()).unwrap();
-        write_genesis(&database, &genesis, &state, StoreFile::Ledger.version()).unwrap();
+        write_genesis(&database, &genesis, &state).unwrap();
         let base = Base::of(&database).unwrap();
         let published = Published::new(database, base);
         let written = published.change(|write| {

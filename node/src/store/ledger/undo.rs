@@ -86,7 +86,7 @@ mod tests {
         let unspent = [output(10, 4), output(200, 1)];
         let spent = [output(0, 2), output(100, 4), output(255, 3)];
         let database = DatabaseFile::on(StoreFile::Ledger, InMemoryBackend::new()).unwrap();
-        write_genesis(&database, &genesis, &state, StoreFile::Ledger.version()).unwrap();
+        write_genesis(&database, &genesis, &state).unwrap();
         let transaction = durable_write(&database).unwrap();
         write_new(&transaction, &[&unspent[..], &[output(5, 5), output(250, 5)]].concat()).unwrap();
         transaction.commit().unwrap();

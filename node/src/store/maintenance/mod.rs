@@ -18,8 +18,8 @@ pub use statistics::{FileUse, Statistics, TableUse};
 pub use verify::MaintenanceReport;
 
 use super::blocks::BlockFiles;
-use super::database::schema::{LEDGER_VERSION, Layout, layout_of, network_of, raise_version};
-use super::database::{DatabaseFile, Scratch, durable_write};
+use super::database::schema::network_of;
+use super::database::{DatabaseFile, Scratch};
 use super::directory::DirectoryLock;
 use super::journal::StoredJournal;
 use super::{StoreError, StoreFile, current_history, rescued};
@@ -44,37 +44,14 @@ impl Maintenance {
         Ok(Self { lock: DirectoryLock::of_data(dir)?, history: history.as_deref().map(current_history) })
     }
 
-    /// Switches to the latest layouts, after which older programs refuse the directory: further blocks go to `blocks/`
-    /// (D-26), and the ledger's indexes get levels (D-34). Returns `false` if both are so already.
+    /// Puts further blocks into `blocks/` (D-26). Returns `false` if they go there already.
     ///
     /// # Errors
     /// The files are of another network or damaged, or the disk failed.
     pub fn migrate(&self, genesis: &Genesis) -> Result<bool, StoreError> {
         let files = self.open_blocks(genesis)?;
-        let is_ledger_changed = self.migrate_ledger(genesis)?;
-        let is_changed = is_ledger_changed || !files.is_migrated();
+        let is_changed = !files.is_migrated();
         files.migrate().map(|()| is_changed)
-    }
-
-    /// Raises the ledger's version, and returns whether it had to. Its tables become the lowest levels as they are.
-    fn migrate_ledger(&self, genesis: &Genesis) -> Result<bool, StoreError> {
-        let file = StoreFile::Ledger;
-        // A missing, empty or outdated ledger needs no migration, since the next start builds it in the latest layout.
-        if !self.path(file).metadata().is_ok_and(|metadata| metadata.len() > 0) {
-            return Ok(false);
-        }
-        let ledger = self.open(file)?;
-        if layout_of(file, &ledger, genesis.hash())? != Layout::Current
-            || network_of(file, &ledger)?.is_some_and(|(version, _)| version == LEDGER_VERSION)
-        {
-            return Ok(false);
-        }
-        file.tried(|| {
-            let transaction = durable_write(&ledger)?;
-            raise_version(&transaction, LEDGER_VERSION)?;
-            transaction.commit()?;
-            Ok::<_, redb::Error>(true)
-        })
     }
 
     /// Puts back the data that the node has saved when it lost files (D-32). Returns whether there is any.

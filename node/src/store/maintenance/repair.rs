@@ -6,7 +6,6 @@ use super::verify::Progress;
 use crate::store::blocks::folder::{FOLDER, segment_files};
 use crate::store::blocks::{BlockFiles, damage};
 use crate::store::database::DatabaseFile;
-use crate::store::database::schema::{LEDGER_VERSION, LEDGER_VERSION_FLAT, network_of};
 use crate::store::directory::remove;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::checkpoint;
@@ -116,13 +115,7 @@ impl Maintenance {
                 file.tried(|| database.check_integrity()).map(drop)
             }
             Remedy::DeleteJournal => set_aside(StoreFile::Journal),
-            Remedy::RebuildLedger => {
-                // Rebuild in the ledger's present format, so that older releases that could open it still can. If its
-                // version is unreadable, choose the older format.
-                let has_levels = matches!(self.ledger_version(), Ok(Some(LEDGER_VERSION)));
-                set_aside(StoreFile::Ledger)?;
-                self.rebuild_ledger(genesis, if has_levels { LEDGER_VERSION } else { LEDGER_VERSION_FLAT })
-            }
+            Remedy::RebuildLedger => set_aside(StoreFile::Ledger).and_then(|()| self.rebuild_ledger(genesis)),
             Remedy::DeleteBlocks => self.delete_blocks(),
         }
     }
@@ -139,16 +132,11 @@ impl Maintenance {
         delete(&self.path(StoreFile::Blocks))
     }
 
-    fn ledger_version(&self) -> Result<Option<u32>, StoreError> {
-        let Some(ledger) = self.look_at(StoreFile::Ledger)? else { return Ok(None) };
-        Ok(network_of(StoreFile::Ledger, &ledger)?.map(|(version, _)| version))
-    }
-
-    fn rebuild_ledger(&self, genesis: &Genesis, version: u32) -> Result<(), StoreError> {
+    fn rebuild_ledger(&self, genesis: &Genesis) -> Result<(), StoreError> {
         let files = BlockFiles::open(self.lock.dir(), genesis.hash())?;
         let ledger = DatabaseFile::create(StoreFile::Ledger, &self.path(StoreFile::Ledger))?;
         let state = genesis_state(genesis)?;
-        StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state, version))?;
+        StoreFile::Ledger.tried(|| checkpoint::write_genesis(&ledger, genesis, &state))?;
         // Rebuild only up to the last block that the write-ahead log has recorded. If the ledger were ahead of the log,
         // the next start would take the log for an old copy, and disable a validator's signing (D-16).
         let head = self.read_journal()?.and_then(|journal| journal.head);

@@ -9,7 +9,7 @@ pub(super) use signer::usable_blocks;
 
 use super::blocks::folder::{FOLDER, InDirectory, SegmentFolder, segment_files};
 use super::blocks::{BlockFiles, BlockStore, damage};
-use super::database::schema::{self, LEDGER_VERSION, Layout, META};
+use super::database::schema::{self, Layout, META};
 use super::database::{DatabaseFile, durable_write};
 use super::directory::{DirectoryLock, failed, remove};
 use super::disks::fill_reserve;
@@ -349,7 +349,7 @@ fn begin_ledger(ledger: &DatabaseFile, files: &BlockFiles, genesis: &Genesis, fo
         _ => tracing::warn!("the ledger and the first blocks are missing; fetching the chain again"),
     }
     let state = genesis_state(genesis)?;
-    StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state, LEDGER_VERSION))
+    StoreFile::Ledger.tried(|| checkpoint::write_genesis(ledger, genesis, &state))
 }
 
 /// Refuses an empty `blocks/` that should have the last block of a checkpoint or a stop, unless a repair has accepted

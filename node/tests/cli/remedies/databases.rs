@@ -94,35 +94,3 @@ fn the_command_in_the_message_replaces_files_of_a_layout_that_is_too_old() {
         site.works("follower");
     }
 }
-
-#[test]
-#[ignore = "in the full tier"]
-fn the_command_in_the_log_migrates_a_large_ledger_d_34() {
-    let mut site = Site::solo();
-    let database = redb::Database::open(site.path("my-node/data/ledger.redb")).unwrap();
-    let write = database.begin_write().unwrap();
-    let meta = redb::TableDefinition::<&str, &[u8]>::new("meta");
-    write.open_table(meta).unwrap().insert("schema", 10_u32.to_le_bytes().as_slice()).unwrap();
-    let mut table = write.open_table(redb::TableDefinition::<&[u8; 32], (u64, u32)>::new("transactions")).unwrap();
-    let mut start = table.lower_bound_mut(std::ops::Bound::<&[u8; 32]>::Unbounded).unwrap();
-    for number in 0..1_000_000_u32 {
-        let mut txid = [0; 32];
-        txid[28..].copy_from_slice(&number.to_be_bytes());
-        start.insert_before(&txid, (1, 1)).unwrap();
-    }
-    start.close().unwrap();
-    drop(table);
-    write.commit().unwrap();
-    drop(database);
-
-    let log_of_a_run = |site: &mut Site| {
-        site.start_with("my-node", "--set log.level=warn 2> log");
-        site.await_blocks("my-node");
-        site.stop("my-node");
-        site.output("cat log")
-    };
-    let advice = command_in(&log_of_a_run(&mut site), "timed db migrate");
-    site.run(&format!("cd my-node && {advice}"));
-    assert!(site.output("timed db stats --config my-node/config.toml").contains("ledger.redb, layout 11"));
-    assert!(!log_of_a_run(&mut site).contains("timed db migrate"));
-}

@@ -2,10 +2,10 @@
 
 use crate::store::support::disk::Disk;
 use crate::store::support::solo::Stopped;
-use crate::store::support::{Chain, Choices, edit_database, flatten};
+use crate::store::support::{Chain, Choices, flatten};
 use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
 use std::path::Path;
-use timecoin_node::store::{Disks, Maintenance, Opened, Remedy, Store};
+use timecoin_node::store::{Disks, Maintenance, Opened, Store};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 
 /// Adds a block to the model and to the layers.
@@ -25,14 +25,15 @@ fn layout(ledger: &Path) -> (u8, bool) {
 }
 
 #[test]
-fn a_ledger_keeps_its_layout_until_it_is_migrated_and_answers_the_same_in_both_d_34() {
+fn a_ledger_of_version_10_gets_levels_and_their_version_and_answers_the_same_d_34() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = dir.path().join("ledger.redb");
     let mut chain = Chain::new();
     drop(Store::open(dir.path(), &chain.genesis).unwrap());
     assert_eq!(layout(&ledger), (11, false));
-    flatten(&ledger);
-    for expected in [(10, false), (11, true)] {
+    for _ in 0..2 {
+        flatten(&ledger);
+        assert_eq!(layout(&ledger), (10, false));
         let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
         for payments in [40, 1, 3, 0, 2, 1, 20, 2, 2, 1] {
             grow(&mut opened, &mut chain, payments);
@@ -40,9 +41,7 @@ fn a_ledger_keeps_its_layout_until_it_is_migrated_and_answers_the_same_in_both_d
             chain.assert_same(&opened.reader, &opened.ledger);
         }
         drop(opened);
-        assert_eq!(layout(&ledger), expected);
-        let is_changed = Maintenance::of(dir.path(), None).unwrap().migrate(&chain.genesis).unwrap();
-        assert_eq!(is_changed, expected.0 == 10);
+        assert_eq!(layout(&ledger), (11, true));
     }
 }
 
@@ -54,30 +53,6 @@ fn a_migration_leaves_an_empty_ledger_to_the_next_start_d_34() {
     Maintenance::of(&node.data, None).unwrap().migrate(&node.solo.genesis).unwrap();
     assert_eq!(node.open().unwrap().state, node.state);
     assert_eq!(layout(&node.ledger()), (11, true));
-}
-
-#[test]
-fn a_repair_never_raises_the_version_of_the_ledger_d_34() {
-    for (is_flat, is_cut, expected) in
-        [(true, false, (10, false)), (true, true, (10, false)), (false, false, (11, true))]
-    {
-        let node = Stopped::new();
-        if is_flat {
-            flatten(&node.ledger());
-        }
-        edit_database(&node.ledger(), |transaction| {
-            drop(transaction.open_table(TableDefinition::<&[u8; 36], &[u8]>::new("utxos")).unwrap().pop_last());
-        });
-        if is_cut {
-            std::fs::File::options().write(true).open(node.ledger()).unwrap().set_len(5_000).unwrap();
-        }
-        let maintenance = Maintenance::of(&node.data, Some(node.history.path.clone())).unwrap();
-        let faults = || maintenance.verify(&node.solo.genesis, true, &|_| {}).faults;
-        assert!(faults()[0].to_string().contains("ledger.redb"));
-        maintenance.apply(Remedy::RebuildLedger, &node.solo.genesis).unwrap();
-        assert!(faults().is_empty());
-        assert_eq!(layout(&node.ledger()), expected);
-    }
 }
 
 /// The checkpoint has thousands of rows in each table, so it takes many steps, and merges.

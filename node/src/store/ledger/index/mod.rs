@@ -14,7 +14,7 @@
 //! Merges are part of the checkpoint's write, and move at most twice its rows out of each level. So they need no thread
 //! and no recovery of their own, and their time and disk space follow the load, not the size of the ledger.
 //!
-//! Level 0 is the table of layout version 10. A ledger of that version has no other, and takes all rows there.
+//! Level 0 is the table of layout version 10. The first new row raises the version of such a ledger.
 //!
 //! # Invariants
 //!
@@ -28,7 +28,7 @@ mod view;
 
 pub use view::{Order, View};
 
-use crate::store::database::schema::{META, has_levels};
+use crate::store::database::schema::{LEDGER_VERSION, raise_version};
 use crate::store::database::{STEP_ROWS, SteppedWrite};
 use redb::{ReadableTable, ReadableTableMetadata, Table, TableDefinition, TableHandle, Value, WriteTransaction};
 use std::cmp::Ordering;
@@ -107,9 +107,10 @@ pub fn insert<const N: usize, V: Value + 'static>(
     mut batch: Batch<N>,
 ) -> Result<(), redb::Error> {
     batch.rows.sort_unstable_by(|(one, _), (other, _)| order(one, other));
-    if batch.rows.is_empty() || !has_levels(&write.open_table(META)?)? {
+    if batch.rows.is_empty() {
         return put(write, index, 0, &batch);
     }
+    raise_version(write, LEDGER_VERSION)?;
     let count = batch.rows.len() as u64;
     let bottom_rows = write.open_table(index)?.len()?;
     let capacity = |level| (bottom_rows / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN);

@@ -1,7 +1,6 @@
 use super::*;
 use crate::store::StoreFile;
 use crate::store::database::DatabaseFile;
-use crate::store::database::schema::{LEDGER_VERSION, LEDGER_VERSION_FLAT, raise_version};
 use proptest::prelude::*;
 use redb::ReadableDatabase;
 use redb::backends::InMemoryBackend;
@@ -16,10 +15,8 @@ fn change(database: &DatabaseFile, change: impl FnOnce(&mut SteppedWrite<'_>) ->
     write.commit().unwrap();
 }
 
-fn database(version: u32) -> DatabaseFile {
-    let database = DatabaseFile::on(StoreFile::Ledger, InMemoryBackend::new()).unwrap();
-    change(&database, |write| raise_version(write, version));
-    database
+fn database() -> DatabaseFile {
+    DatabaseFile::on(StoreFile::Ledger, InMemoryBackend::new()).unwrap()
 }
 
 fn view(database: &DatabaseFile) -> View<4, &'static [u8]> {
@@ -56,7 +53,7 @@ proptest! {
 
     #[test]
     fn an_index_reads_like_a_plain_map_d_34(writes in writes(), migrates_at in 0_usize..6, ends: [[u8; 4]; 2]) {
-        let database = database(LEDGER_VERSION_FLAT);
+        let database = database();
         let mut map = BTreeMap::new();
         let mut made = 0;
         for (at, (count, removals)) in writes.into_iter().enumerate() {
@@ -70,11 +67,10 @@ proptest! {
             map.extend((made..made + count).map(|number| (key(number), number.to_le_bytes().to_vec())));
             made += count;
             change(&database, |write| {
-                if at == migrates_at {
-                    raise_version(write, LEDGER_VERSION)?;
-                }
                 erase(write, INDEX, &Vec::from_iter(erased))?;
-                insert(write, INDEX, batch)
+                // A ledger of version 10 has taken all rows in level 0.
+                batch.rows.sort_unstable_by_key(|(key, _)| *key);
+                if at < migrates_at { put(write, INDEX, 0, &batch) } else { insert(write, INDEX, batch) }
             });
 
             let view = view(&database);
@@ -99,7 +95,7 @@ proptest! {
 #[test]
 fn a_write_merges_a_bounded_number_of_rows_and_keeps_the_levels_small_d_34() {
     const BATCH_ROWS: u32 = 12;
-    let database = database(LEDGER_VERSION);
+    let database = database();
     let mut before = level_rows(&database);
     let mut used_levels = BTreeSet::new();
     for first in (0..3_000).step_by(BATCH_ROWS as usize) {
@@ -120,7 +116,7 @@ fn a_write_merges_a_bounded_number_of_rows_and_keeps_the_levels_small_d_34() {
 #[test]
 fn the_tombstone_in_a_large_batch_does_not_overtake_its_row_d_34() {
     const LARGE_ROWS: u32 = STEP_ROWS as u32 + 1;
-    let database = database(LEDGER_VERSION);
+    let database = database();
     change(&database, |write| insert(write, INDEX, batch(1..1 + LARGE_ROWS)));
     change(&database, |write| insert(write, INDEX, batch(0..1)));
     assert_eq!(level_rows(&database), [LARGE_ROWS.into(), 0, 0, 0, 1]);
@@ -132,17 +128,8 @@ fn the_tombstone_in_a_large_batch_does_not_overtake_its_row_d_34() {
 }
 
 #[test]
-fn a_ledger_of_version_10_gets_no_level_d_34() {
-    let database = database(LEDGER_VERSION_FLAT);
-    change(&database, |write| insert(write, INDEX, batch(0..5)));
-    change(&database, |write| erase(write, INDEX, &[key(0)]));
-    assert_eq!(levels_of(&database.begin_write().unwrap(), "index").unwrap(), [0]);
-    assert_eq!(view(&database).rows, 4);
-}
-
-#[test]
 fn appended_rows_are_found_also_below_rows_that_a_reset_has_left_behind() {
-    let database = database(LEDGER_VERSION);
+    let database = database();
     for numbers in [100..200_u32, 200..300, 0..150] {
         let mut batch = Batch::default();
         numbers.for_each(|number| batch.push(number.to_be_bytes(), &number.to_le_bytes()));
