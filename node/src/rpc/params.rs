@@ -121,14 +121,9 @@ pub struct HexBytes(pub Vec<u8>);
 impl FromParam for HexBytes {
     const EXPECTED: &'static str = "bytes in hexadecimal";
     fn from_param(value: &Value) -> Option<Self> {
-        // Each payment passes through here. Both loops are free of branches, so the compiler makes them vector code.
-        let digits = value.as_str()?.as_bytes();
-        let is_hex = digits.iter().fold(true, |is_hex, digit| is_hex & digit.is_ascii_hexdigit());
-        let (pairs, odd) = digits.as_chunks();
-        // Letters of either case have bit 6 set, and count from 1 in their low bits.
-        let nibble = |digit: u8| (digit & 0xf) + 9 * (digit >> 6);
-        (is_hex && odd.is_empty())
-            .then(|| Self(pairs.iter().map(|[high, low]| nibble(*high) << 4 | nibble(*low)).collect()))
+        let digits = value.as_str()?;
+        let mut bytes = vec![0; digits.len() / 2];
+        hex::decode_to_slice(digits, &mut bytes).ok().map(|()| Self(bytes))
     }
 }
 
@@ -166,16 +161,6 @@ impl FromParam for Verbosity {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn hexadecimal_is_read_like_the_library_does_for_all_pairs_of_ascii_characters() {
-        for [high, low] in (0..128 * 128).map(|pair: u16| [pair / 128, pair % 128].map(|code| char::from(code as u8))) {
-            for text in [format!("{high}{low}"), format!("{high}"), format!("{}{high}{low}", "aB".repeat(40))] {
-                assert_eq!(HexBytes::from_param(&text.as_str().into()), hex::decode(&text).ok().map(HexBytes));
-            }
-        }
-        assert_eq!(HexBytes::from_param(&"é".into()), None);
-    }
 
     #[test]
     fn true_is_verbosity_one() {

@@ -1,7 +1,20 @@
 //! Hash domains (`SPEC.md` H-1).
 
-use super::hex::const_hex;
 use core::fmt;
+
+/// Parses a key at compile time. A test compares each key with its context string.
+#[expect(clippy::indexing_slicing, reason = "runs while compiling")]
+const fn key_of(digits: &str) -> [u8; 32] {
+    let mut key = [0; 32];
+    let mut at = 0;
+    while at < key.len() {
+        if let Ok(byte) = u8::from_str_radix(digits.split_at(2 * at).1.split_at(2).0, 16) {
+            key[at] = byte;
+        }
+        at += 1;
+    }
+    key
+}
 
 /// Defines [`Domain`] from a table of names, context strings and the keys derived from them.
 macro_rules! domains {
@@ -26,7 +39,7 @@ macro_rules! domains {
             /// to hash short inputs.
             pub(super) const fn context_key(self) -> &'static [u8; 32] {
                 match self {
-                    $(Self::$name => const { &const_hex($key) },)*
+                    $(Self::$name => const { &key_of($key) },)*
                 }
             }
         }
@@ -99,14 +112,12 @@ impl fmt::Display for Domain {
 mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
-    use alloc::string::String;
 
     #[test]
     fn context_keys_are_those_of_the_context_strings_h_1() {
         for domain in ALL {
             let key = blake3::hazmat::hash_derive_key_context(domain.context());
-            let hex: String = key.iter().map(|byte| alloc::format!("{byte:02x}")).collect();
-            assert_eq!(domain.context_key(), &key, "the key of {domain} is {hex}");
+            assert_eq!(domain.context_key(), &key, "the key of {domain} is {}", hex::encode(key));
         }
     }
 

@@ -10,49 +10,8 @@ pub struct HexError {
 
 /// Parses exactly `2 * N` hexadecimal digits of either case.
 pub(crate) fn parse_hex<const N: usize>(text: &str) -> Result<[u8; N], HexError> {
-    let error = HexError { expected: N * 2 };
-    let mut out = [0; N];
-    let (pairs, _) = text.as_bytes().as_chunks();
-    if text.len() != N * 2 {
-        return Err(error);
-    }
-    for (slot, [high, low]) in out.iter_mut().zip(pairs) {
-        *slot = digit(*high).ok_or(error)? << 4 | digit(*low).ok_or(error)?;
-    }
-    Ok(out)
-}
-
-/// Parses 64 hexadecimal digits at compile time. Invalid input fails the build.
-#[allow(clippy::indexing_slicing, clippy::panic, reason = "runs while compiling")]
-pub(super) const fn const_hex(text: &str) -> [u8; 32] {
-    let mut out = [0; 32];
-    let mut rest = text.as_bytes();
-    let mut at = 0;
-    while let [high, low, more @ ..] = rest {
-        let (Some(high), Some(low)) = (digit(*high), digit(*low)) else { panic!("not hexadecimal") };
-        out[at] = high << 4 | low;
-        at += 1;
-        rest = more;
-    }
-    assert!(at == out.len() && rest.is_empty(), "not 64 digits");
-    out
-}
-
-const fn digit(byte: u8) -> Option<u8> {
-    match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        b'A'..=b'F' => Some(byte - b'A' + 10),
-        _ => None,
-    }
-}
-
-/// Writes two digits per byte until `digits` is full.
-pub(crate) fn write_hex(bytes: &[u8], digits: &mut [u8]) {
-    let digit = |nibble: u8| if nibble < 10 { b'0' + nibble } else { b'a' - 10 + nibble };
-    for (byte, pair) in bytes.iter().zip(digits.chunks_exact_mut(2)) {
-        pair.copy_from_slice(&[digit(byte >> 4), digit(byte & 15)]);
-    }
+    let mut bytes = [0; N];
+    hex::decode_to_slice(text, &mut bytes).map(|()| bytes).map_err(|_| HexError { expected: N * 2 })
 }
 
 /// Defines a newtype of `N` bytes that is shown, parsed and serialized as hexadecimal text.
@@ -94,7 +53,7 @@ macro_rules! hex_newtype {
         impl core::fmt::Display for $name {
             fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
                 let mut digits = [0; $n * 2];
-                $crate::hash::write_hex(&self.0, &mut digits);
+                ::hex::encode_to_slice(self.0, &mut digits).map_err(|_| core::fmt::Error)?;
                 f.write_str(core::str::from_utf8(&digits).unwrap_or_default())
             }
         }

@@ -8,7 +8,7 @@ mod simd;
 
 pub use domain::Domain;
 pub use hex::HexError;
-pub(crate) use hex::{hex_newtype, parse_hex, write_hex};
+pub(crate) use hex::{hex_newtype, parse_hex};
 pub use merkle::{MerklePath, MerkleTree, merkle_path, merkle_root};
 pub(crate) use merkle::{path_among_leaves, root_of_leaves};
 
