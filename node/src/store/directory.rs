@@ -139,17 +139,11 @@ pub(super) fn has_data(dir: &Path) -> bool {
 
 /// Locks the directory itself, if the system can. Fails if a node runs in it whose lock file was deleted.
 fn lock_directory(dir: &Path) -> Result<Option<FileLock>, StoreError> {
-    let try_lock = |path: &Path| match File::open(path).map(|file| (file.try_lock(), file)) {
+    match File::open(dir).map(|file| (file.try_lock(), file)) {
         Ok((Ok(()), file)) => Ok(Some(FileLock(file))),
         Ok((Err(TryLockError::WouldBlock), _)) => Err(StoreError::InUse { dir: dir.to_owned() }),
         _ => Ok(None),
-    };
-    let directory = try_lock(dir)?;
-    if is_missing(&dir.join(LOCK_FILE)) {
-        // A node of an earlier release does not lock the directory, but the lock on its ledger shows that it runs.
-        try_lock(&dir.join(StoreFile::Ledger.name()))?;
     }
-    Ok(directory)
 }
 
 fn lock(file: &File, dir: &Path) -> Result<(), StoreError> {

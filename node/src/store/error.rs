@@ -190,7 +190,7 @@ pub enum StoreError {
         source: std::io::Error,
     },
     /// One block is damaged (D-27).
-    #[error("cannot read a block from {}: block {height} is damaged ({cause}){advice}", path.display())]
+    #[error("cannot read a block from {}: block {height} is damaged ({cause}){}", path.display(), among_advice(among.as_ref()))]
     DamagedBlock {
         /// The name of its file in the data directory.
         path: PathBuf,
@@ -198,8 +198,8 @@ pub enum StoreError {
         height: Height,
         /// The fault.
         cause: String,
-        /// The end of the message, once [all damaged blocks](Self::among) are known.
-        advice: String,
+        /// All damaged blocks, and whether they are listed for the node to fetch, once [that is known](Self::among).
+        among: Option<(Heights, bool)>,
     },
     /// Files were deleted or overwritten under a running node (D-32).
     #[error("cannot run on with {}: {text}", dir.display())]
@@ -257,6 +257,16 @@ fn database_advice(error: &redb::Error) -> &'static str {
     full_disk_advice(error).unwrap_or("; check its disk (`dmesg`), keep the file, and start again")
 }
 
+fn among_advice(among: Option<&(Heights, bool)>) -> String {
+    let Some((all, is_listed)) = among else { return String::new() };
+    let others = if all.len() > 1 { format!("; in all, {all} are damaged") } else { String::new() };
+    let advice = match is_listed {
+        true => "start the node: it asks its peers for a copy, for which old blocks need an archive peer",
+        false => StoreFile::Blocks.advice(),
+    };
+    format!("{others}; {advice}")
+}
+
 impl StoreError {
     /// Returns the process exit code for this error.
     #[must_use]
@@ -289,19 +299,19 @@ impl StoreError {
 
     /// Returns the error about one block of the file with this `name` in the data directory.
     pub(super) fn damaged_block(name: impl Into<PathBuf>, height: Height, cause: impl fmt::Display) -> Self {
-        Self::DamagedBlock { path: name.into(), height, cause: cause.to_string(), advice: String::new() }
+        Self::DamagedBlock { path: name.into(), height, cause: cause.to_string(), among: None }
     }
 
     /// Returns the fault of one damaged block as that of `all`, with the remedy. Blocks that are
     /// listed for the node to fetch need no repair.
     pub(super) fn among(self, all: &Heights, is_listed: bool) -> Self {
         let Self::DamagedBlock { path, height, cause, .. } = self else { return self };
-        let others = if all.len() > 1 { format!("; in all, {all} are damaged") } else { String::new() };
-        let advice = match is_listed {
-            true => "start the node: it asks its peers for a copy, for which old blocks need an archive peer",
-            false => StoreFile::Blocks.advice(),
-        };
-        Self::DamagedBlock { path, height, cause, advice: format!("{others}; {advice}") }
+        Self::DamagedBlock { path, height, cause, among: Some((all.clone(), is_listed)) }
+    }
+
+    /// Returns whether the advice for this fault of the blocks is a repair.
+    pub(crate) const fn needs_repair(&self) -> bool {
+        matches!(self, Self::Corrupt { .. } | Self::DamagedBlock { among: Some((_, false)), .. })
     }
 
     /// Returns whether this is damage that a repair of the blocks fixes (D-27).

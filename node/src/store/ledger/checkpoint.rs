@@ -9,7 +9,7 @@ use super::tables::{
     BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Place, Rank, SUMMARIES,
     TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
 };
-use crate::store::database::schema::{META, write_network};
+use crate::store::database::schema::{LEDGER_VERSION, META, write_network};
 use crate::store::database::{SteppedWrite, durable_write};
 use redb::{Database, ReadableTable, Value, WriteTransaction};
 use std::sync::Arc;
@@ -75,7 +75,7 @@ pub fn write_genesis(
     for table in earlier {
         transaction.delete_table(table)?;
     }
-    write_network(&transaction, StoreFile::Ledger.version(), genesis.hash())?;
+    write_network(&transaction, LEDGER_VERSION, genesis.hash())?;
     write_new(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     write_first(&transaction, state)?;
     Ok(transaction.commit()?)
