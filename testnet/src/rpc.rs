@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::time::Duration;
+use timecoin_api::StatusName;
 use timecoin_client::{Client, RpcFailure};
 use timecoin_protocol::hash::Txid;
 
@@ -198,36 +199,10 @@ pub struct Standing {
     /// The transaction.
     pub txid: Txid,
     /// Its status.
-    pub status: Word,
+    pub status: StatusName,
     /// The reason for a rejection.
     #[serde(default)]
     pub reason: Option<String>,
-}
-
-/// The statuses of a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Word {
-    /// Undecided, without a conflict.
-    Pending,
-    /// Undecided, with a conflict.
-    Contested,
-    /// A quorum is locked to it.
-    Prepared,
-    /// Irreversible.
-    Final,
-    /// In a block.
-    Committed,
-    /// It will never be in a block.
-    Rejected,
-}
-
-impl Word {
-    /// Returns whether the receiver may rely on it.
-    #[must_use]
-    pub const fn is_final(self) -> bool {
-        matches!(self, Self::Final | Self::Committed)
-    }
 }
 
 /// The fields of `getblockchaininfo` that this crate uses.
@@ -237,23 +212,6 @@ pub struct ChainInfo {
     pub blocks: u64,
     /// Hash that names the network.
     pub genesis_hash: String,
-}
-
-/// The result of `gettxoutsetinfo`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct OutputSet {
-    /// Height of the last block.
-    pub height: u64,
-    /// Its hash.
-    pub bestblock: String,
-    /// Commitment to all unspent outputs.
-    pub utxo_set: String,
-    /// Number of unspent outputs.
-    pub txouts: u64,
-    /// Sum of the unspent outputs, in units.
-    pub total_amount: u64,
-    /// Unpaid rewards, in units.
-    pub rewards_due: u64,
 }
 
 /// The fields of `getmempoolinfo` that this crate uses.

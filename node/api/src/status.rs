@@ -154,6 +154,12 @@ pub enum StatusName {
 }
 
 impl StatusName {
+    /// Returns whether the payee may rely on the transaction.
+    #[must_use]
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Final | Self::Committed)
+    }
+
     /// Returns the name as it appears in JSON.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -174,7 +180,7 @@ impl Status {
     pub const fn new(status: StatusName) -> Self {
         Self {
             status,
-            is_final: matches!(status, StatusName::Final | StatusName::Committed),
+            is_final: status.is_final(),
             height: None,
             conflict: None,
             ancestor: None,

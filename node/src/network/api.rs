@@ -139,17 +139,6 @@ pub enum Event {
     Listening(Multiaddr),
 }
 
-/// A bootstrap address and its connection state, for RPC and health checks.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
-pub struct BootstrapInfo {
-    /// The address as configured.
-    pub address: String,
-    /// Whether the peer is connected.
-    pub connected: bool,
-    /// Error of the last dial, or `None` if it succeeded or is in progress.
-    pub error: Option<String>,
-}
-
 /// One connected peer, for RPC.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct PeerInfo {

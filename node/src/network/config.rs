@@ -1,6 +1,6 @@
 //! Network configuration and startup errors.
 
-use super::{BootstrapInfo, LocalAddresses, PeerControl, PeerInfo, PeerRules, RelayNeeds, Transfers};
+use super::{LocalAddresses, PeerControl, PeerInfo, PeerRules, RelayNeeds, Transfers};
 use crate::bounds::PEERS_MAX;
 use arc_swap::ArcSwap;
 use libp2p::identity::Keypair;
@@ -9,6 +9,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
+use timecoin_api::BootstrapPeer;
 use timecoin_protocol::hash::GenesisHash;
 use tokio::sync::watch;
 
@@ -52,7 +53,7 @@ pub struct NetworkConfig {
     /// Connected peers, refreshed every second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
     /// State of each bootstrap address, refreshed every second.
-    pub bootstrap_state: Arc<ArcSwap<Vec<BootstrapInfo>>>,
+    pub bootstrap_state: Arc<ArcSwap<Vec<BootstrapPeer>>>,
     /// Whether peers of other networks stay connected, for other behaviours of the swarm (N-10).
     pub keeps_other_peers: bool,
     /// Further addresses to listen on. The node starts without those that the machine cannot bind.

@@ -77,7 +77,7 @@ pub(crate) use weights::{real_total, real_weight};
 use crate::bounds::EVENTS_MAX;
 use crate::clock::Clock;
 use crate::config::{Profile, WatchedValidator};
-use crate::network::{BootstrapInfo, PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
+use crate::network::{PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
 use crate::store::{ChainReader, KeptSnapshots, Pressure, StoreError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::{DashMap, DashSet};
@@ -87,6 +87,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
+use timecoin_api::BootstrapPeer;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::EvidenceKind;
 use timecoin_protocol::engine::{Admitted, Gauges, Participation, Status, Support, Time};
@@ -169,7 +170,7 @@ pub struct View {
     /// Connected peers, refreshed each second.
     pub peers: Arc<ArcSwap<Vec<PeerInfo>>>,
     /// State of each bootstrap address, refreshed each second.
-    pub bootstrap: Arc<ArcSwap<Vec<BootstrapInfo>>>,
+    pub bootstrap: Arc<ArcSwap<Vec<BootstrapPeer>>>,
     /// The rule sets of this node and its peers (U-4).
     pub peer_rules: Arc<PeerRules>,
     /// Whether another node seems to use this node's peer id.

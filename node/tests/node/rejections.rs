@@ -3,9 +3,9 @@
 use crate::cluster::{COIN, Cluster};
 use crate::explain::server_of;
 use serde_json::json;
-use timecoin_client::unproven::{finality, submit, wait_final};
-use timecoin_client::{Client, Error};
-use timecoin_harness::{WAIT_TIMEOUT, within};
+use timecoin_client::Client;
+use timecoin_harness::within;
+use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Refusal, Status};
 use timecoin_protocol::transaction::Transaction;
 use timecoin_testkit::{coin, spend};
@@ -15,6 +15,10 @@ use tokio_util::sync::CancellationToken;
 fn paying(cluster: &Cluster, number: usize, fee: u64) -> Transaction {
     let input = cluster.payment(number, "").body.inputs[0].outpoint;
     spend([(input, COIN)], [coin(&cluster.user.public(), COIN - fee)], "", &[&cluster.user], &cluster.genesis.hash())
+}
+
+async fn submit(client: &Client, payment: &Transaction) {
+    client.call("sendrawtransaction", json!([hex::encode(encode(payment))])).await.unwrap();
 }
 
 /// Follows both remedies of the hint: sending it again, and replacing it.
@@ -29,18 +33,17 @@ async fn an_evicted_payment_has_not_failed_and_can_be_sent_again_or_replaced_p_5
     let client = Client::new(&format!("http://{}", server.address), None).unwrap();
     let [resent, replaced, dear] = [0, 1, 2].map(|number| paying(&cluster, number, 2_000 << number));
     for payment in [&resent, &replaced, &dear] {
-        submit(&client, payment).await.unwrap();
+        submit(&client, payment).await;
     }
     for txid in [resent.txid(), replaced.txid()] {
         let told = client.call("waittransactionfinality", json!([txid])).await.unwrap();
         assert_eq!((&told["reason"], &told["never_final"]), (&json!("evicted"), &json!(false)));
-        assert!(matches!(finality(&client, &txid).await, Err(Error::NotFinal { .. })));
     }
     cluster.restart(0).await;
     cluster.committed(dear.txid()).await;
     for payment in [resent, paying(&cluster, 1, 16_000)] {
-        submit(&client, &payment).await.unwrap();
-        wait_final(&client, &payment.txid(), WAIT_TIMEOUT).await.unwrap();
+        submit(&client, &payment).await;
+        assert_eq!(client.call("waittransactionfinality", json!([payment.txid()])).await.unwrap()["final"], true);
     }
     let refused = cluster.node(follower).view.submit(replaced, false).await;
     assert!(matches!(refused, Err(timecoin_node::view::SubmitError::Refused(Refusal::SpentByFinal { .. }))));
@@ -71,7 +74,7 @@ async fn the_loser_of_a_conflict_and_its_descendants_can_never_be_final() {
         let is_rejected =
             || matches!(cluster.node(follower).view.outcome(&txid)?.status, Status::Rejected(_)).then_some(());
         within("a rejection", async || is_rejected()).await;
-        assert!(matches!(wait_final(&client, &txid, WAIT_TIMEOUT).await, Err(Error::Rejected { .. })));
+        assert_eq!(client.call("waittransactionfinality", json!([txid])).await.unwrap()["never_final"], true);
     }
     stop.cancel();
     server.ended().await;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use timecoin_harness::http::{Response, post_with, request, send};
 use timecoin_harness::socket::{CONTINUATION, FIN, Socket, TEXT, body};
 use timecoin_node::config::PublicRpcConfig;
-use timecoin_node::network::BootstrapInfo;
+use timecoin_api::BootstrapPeer;
 use timecoin_node::rpc::{Calls, serve_public};
 use timecoin_node::view::MasternodeEntry;
 use tokio::io::AsyncReadExt;
@@ -72,7 +72,7 @@ async fn no_answer_has_the_address_of_a_peer() {
     let node = Node::new();
     let address: libp2p::Multiaddr = format!("/ip4/{IP}/tcp/1").parse().unwrap();
     let error = Some(format!("{IP} refuses"));
-    node.view.bootstrap.store(Arc::new(vec![BootstrapInfo { address: address.to_string(), connected: false, error }]));
+    node.view.bootstrap.store(Arc::new(vec![BootstrapPeer { address: address.to_string(), connected: false, error }]));
     node.view.listening.store(Arc::new(vec![address.clone()]));
     let entry = MasternodeEntry { peer: libp2p::PeerId::random(), addresses: vec![address], announced_ms: 1 };
     node.view.masternodes.insert(key(1).public(), entry);

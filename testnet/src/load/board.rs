@@ -3,7 +3,8 @@
 
 use super::plan::Plan;
 use super::sign::Signed;
-use crate::rpc::{CallError, Standing, Word};
+use crate::rpc::{CallError, Standing};
+use timecoin_api::{StatusName};
 use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -185,8 +186,8 @@ impl Board {
             return;
         }
         match standing.status {
-            Word::Committed => record.committed.set(at_us),
-            Word::Rejected => {
+            StatusName::Committed => record.committed.set(at_us),
+            StatusName::Rejected => {
                 // Keep only the first reason.
                 let _ = record.refusal.set(standing.reason.clone().unwrap_or_else(|| "rejected".to_owned()));
             }
@@ -236,25 +237,25 @@ pub(crate) mod tests {
         Txid([index as u8; 32])
     }
 
-    pub(crate) fn says(index: usize, status: Word) -> Standing {
+    pub(crate) fn says(index: usize, status: StatusName) -> Standing {
         Standing { txid: txid(index), status, reason: None }
     }
 
     #[test]
     fn the_first_news_of_finality_counts() {
         let board = board(2, &[0, 1], &[]);
-        board.note(0, &says(0, Word::Prepared), 5);
+        board.note(0, &says(0, StatusName::Prepared), 5);
         assert_eq!(board.records[0].finished.at_us(), None);
-        board.note(0, &says(0, Word::Final), 7);
-        board.note(0, &says(0, Word::Committed), 9);
+        board.note(0, &says(0, StatusName::Final), 7);
+        board.note(0, &says(0, StatusName::Committed), 9);
         assert_eq!((board.records[0].finished.at_us(), board.records[0].committed.at_us()), (Some(7), Some(9)));
     }
 
     #[test]
     fn what_another_node_says_is_remote_finality() {
         let board = board(2, &[0], &[]);
-        board.note(1, &says(0, Word::Final), 7);
-        board.note(1, &says(0, Word::Rejected), 8);
+        board.note(1, &says(0, StatusName::Final), 7);
+        board.note(1, &says(0, StatusName::Rejected), 8);
         let record = &board.records[0];
         assert_eq!((record.finished.at_us(), record.remote.at_us(), record.refusal.get()), (None, Some(7), None));
     }
@@ -262,9 +263,9 @@ pub(crate) mod tests {
     #[test]
     fn a_pair_is_settled_when_one_half_is_final_at_every_node() {
         let board = board(2, &[0, 1], &[[0, 1]]);
-        board.note(0, &says(1, Word::Final), 7);
+        board.note(0, &says(1, StatusName::Final), 7);
         assert_eq!(board.settled_us(0), None);
-        board.note(1, &says(1, Word::Final), 12);
+        board.note(1, &says(1, StatusName::Final), 12);
         assert_eq!(board.settled_us(0), Some(12));
         assert_eq!((board.half_final_us(0, 1, 1), board.half_final_us(0, 0, 1)), (Some(12), None));
     }
@@ -282,9 +283,9 @@ pub(crate) mod tests {
         let board = board(1, &[0, 0, 0], &[]);
         assert_eq!(board.open(), 0);
         board.records.iter().for_each(|record| record.accepted.set(1));
-        board.note(0, &says(0, Word::Committed), 2);
-        board.note(0, &says(1, Word::Rejected), 2);
-        board.note(0, &says(2, Word::Final), 2);
+        board.note(0, &says(0, StatusName::Committed), 2);
+        board.note(0, &says(1, StatusName::Rejected), 2);
+        board.note(0, &says(2, StatusName::Final), 2);
         assert_eq!(board.open(), 1);
     }
 }

@@ -1,6 +1,7 @@
 //! The checks after a run, as pure functions of the gathered data.
 
-use crate::rpc::{OutputSet, Standing, Word};
+use crate::rpc::{Standing};
+use timecoin_api::{OutputSet, StatusName};
 use std::collections::HashSet;
 use timecoin_protocol::hash::Txid;
 
@@ -210,7 +211,7 @@ fn pair_violations(pair: &PairEvidence, chain: &HashSet<Txid>) -> Vec<Violation>
     let disagree = pair.standings.iter().zip(1..).filter(|([first, second], _)| {
         let (won, lost) = if winner == 0 { (first, second) } else { (second, first) };
         !won.as_ref().is_some_and(|standing| standing.status.is_final())
-            || lost.as_ref().is_some_and(|standing| standing.status != Word::Rejected)
+            || lost.as_ref().is_some_and(|standing| standing.status != StatusName::Rejected)
     });
     disagree.map(|(_, node)| Violation::Disagreement { node, txids: pair.txids }).collect()
 }
@@ -235,7 +236,7 @@ mod tests {
         Txid([at; 32])
     }
 
-    fn standing(at: u8, status: Word) -> Option<Standing> {
+    fn standing(at: u8, status: StatusName) -> Option<Standing> {
         Some(Standing { txid: txid(at), status, reason: None })
     }
 
@@ -266,8 +267,8 @@ mod tests {
             pairs: vec![PairEvidence {
                 txids: [txid(2), txid(3)],
                 standings: vec![
-                    [standing(2, Word::Committed), standing(3, Word::Rejected)],
-                    [standing(2, Word::Committed), None],
+                    [standing(2, StatusName::Committed), standing(3, StatusName::Rejected)],
+                    [standing(2, StatusName::Committed), None],
                 ],
                 was_final: [true, false],
                 settled_ms: Some(300),
@@ -344,10 +345,10 @@ mod tests {
     #[test]
     fn a_node_that_does_not_know_the_winner_or_does_not_reject_the_loser_is_found() {
         let wrong = [
-            [standing(2, Word::Contested), standing(3, Word::Rejected)],
+            [standing(2, StatusName::Contested), standing(3, StatusName::Rejected)],
             [None, None],
-            [standing(2, Word::Committed), standing(3, Word::Contested)],
-            [standing(2, Word::Rejected), standing(3, Word::Committed)],
+            [standing(2, StatusName::Committed), standing(3, StatusName::Contested)],
+            [standing(2, StatusName::Rejected), standing(3, StatusName::Committed)],
         ];
         for standings in wrong {
             let mut evidence = good();

@@ -187,7 +187,7 @@ mod tests {
     use crate::load::plan::Shape;
     use crate::load::report::Surroundings;
     use crate::load::sample::Samples;
-    use crate::rpc::Word;
+    use timecoin_api::{StatusName};
     use timecoin_protocol::hash::Txid;
 
     const LIMITS: Limits = Limits { p99_ms_max: 1_000.0 };
@@ -223,7 +223,7 @@ mod tests {
         let board = board(1, &[0], &[]);
         board.records[0].sent.set(0);
         board.records[0].accepted.set(1);
-        board.note(0, &says(0, Word::Final), 90_000);
+        board.note(0, &says(0, StatusName::Final), 90_000);
         let pools =
             (0..).zip(pools).map(|(at, size)| PoolSample { at_ms: at * 1_000, size: *size, undecided: 0 }).collect();
         Report::new(

@@ -5,7 +5,8 @@ use super::sign::COIN_UNITS;
 use super::watch::standing;
 use crate::endpoints::Endpoints;
 use crate::failure::Failure;
-use crate::rpc::{CallError, NodeClient, PoolInfo, Word};
+use crate::rpc::{CallError, NodeClient, PoolInfo};
+use timecoin_api::{StatusName};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use std::sync::Arc;
@@ -120,7 +121,7 @@ pub(super) async fn fund_owners(
 async fn committed(clients: &[Arc<NodeClient>], made: &[(Batch, Txid)]) -> Result<(), CallError> {
     for client in clients {
         for (_, txid) in made {
-            while standing(client, txid).await?.is_none_or(|standing| standing.status != Word::Committed) {
+            while standing(client, txid).await?.is_none_or(|standing| standing.status != StatusName::Committed) {
                 tokio::time::sleep(DRAIN_PERIOD).await;
             }
         }

@@ -267,7 +267,7 @@ fn process_table(processes: &[ProcessUsage]) -> Table {
 mod tests {
     use super::*;
     use crate::load::board::tests::{board, says};
-    use crate::rpc::Word;
+    use timecoin_api::{StatusName};
     use timecoin_protocol::hash::Txid;
 
     fn shape() -> Shape {
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn a_report_says_what_failed_in_both_forms() {
         let board = board(1, &[0, 0], &[]);
-        board.note(0, &says(0, Word::Final), 9_000);
+        board.note(0, &says(0, StatusName::Final), 9_000);
         let violations = vec![Violation::FinalLost(Txid([0; 32])), Violation::SlowSettling { settled: 1, pairs: 2 }];
         let around = Surroundings { samples: Samples::default(), blocks: vec![(3, 900), (1, 300)], violations };
         let report = Report::new(&shape(), &board, around);
@@ -293,7 +293,7 @@ mod tests {
     #[test]
     fn a_run_with_a_gap_or_a_late_generator_says_so_and_does_not_hold() {
         let board = board(1, &[0], &[]);
-        board.note(0, &says(0, Word::Final), 9_000);
+        board.note(0, &says(0, StatusName::Final), 9_000);
         let around = || Surroundings { samples: Samples::default(), blocks: Vec::new(), violations: Vec::new() };
         let good = Report::new(&shape(), &board, around());
         let mut late = Report { unreliable: unreliable(0, 300.0), ..good.clone() };

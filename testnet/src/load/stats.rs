@@ -173,7 +173,8 @@ pub fn final_per_second(board: &Board, seconds: u64) -> f64 {
 mod tests {
     use super::*;
     use crate::load::board::tests::{board, says};
-    use crate::rpc::{CallError, Word};
+    use crate::rpc::{CallError};
+    use timecoin_api::{StatusName};
 
     #[test]
     fn quantiles_are_those_of_the_values() {
@@ -198,7 +199,7 @@ mod tests {
         // Payment 1 is due after 1 ms, is sent at 5 ms, accepted at 6 ms and final at 11 ms.
         board.records[1].sent.set(5_000);
         board.records[1].accepted.set(6_000);
-        board.note(0, &says(1, Word::Final), 11_000);
+        board.note(0, &says(1, StatusName::Final), 11_000);
         let found = latencies(&board);
         let max = |latency: Latency| (latency.count, latency.max_ms.round());
         assert_eq!(max(found.finality), (1, 10.0));
@@ -212,9 +213,9 @@ mod tests {
         let board = board(1, &[0, 0, 0, 0, 0], &[[3, 4]]);
         board.records.iter().for_each(|record| record.sent.set(1));
         [0, 3, 4].iter().for_each(|index| board.records[*index].accepted.set(2));
-        board.note(0, &says(0, Word::Committed), 3);
-        board.note(0, &says(3, Word::Final), 3);
-        board.note(0, &says(4, Word::Rejected), 3);
+        board.note(0, &says(0, StatusName::Committed), 3);
+        board.note(0, &says(3, StatusName::Final), 3);
+        board.note(0, &says(4, StatusName::Rejected), 3);
         board.records[1].refusal.set("busy".into()).unwrap();
         let error = CallError::Unreachable { url: "ws://x".into(), why: "gone".into() };
         board.records[2].failure.set(error).unwrap();
@@ -228,9 +229,9 @@ mod tests {
     #[test]
     fn only_what_became_final_during_the_load_counts_as_throughput() {
         let board = board(1, &[0, 0, 0], &[]);
-        board.note(0, &says(0, Word::Final), 500_000);
-        board.note(0, &says(1, Word::Final), 2_000_000);
-        board.note(0, &says(2, Word::Final), 2_000_001);
+        board.note(0, &says(0, StatusName::Final), 500_000);
+        board.note(0, &says(1, StatusName::Final), 2_000_000);
+        board.note(0, &says(2, StatusName::Final), 2_000_001);
         assert!((final_per_second(&board, 2) - 1.0).abs() < 1e-9);
     }
 }

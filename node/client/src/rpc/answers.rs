@@ -2,7 +2,10 @@
 //!
 //! Parsers of the whole types would add over 10 kB to what a phone loads, and would fail on a field that is not needed.
 
+use crate::keys::Coin;
 use serde::Deserialize;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::transaction::{Input, OutPoint};
 use timecoin_api::{Gap, LockKind, Position, StatusName};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::amount::Amount;
@@ -71,18 +74,31 @@ pub(crate) struct HistoryEntry {
 
 /// A part of [`timecoin_api::Unspent`].
 #[derive(Deserialize)]
-pub(crate) struct ListedOutput {
+pub(crate) struct Unspent {
     pub(crate) txid: Txid,
     pub(crate) vout: u32,
     pub(crate) amount: Amount,
-    pub(crate) lock: ListedLock,
+    pub(crate) lock: Lock,
     pub(crate) spendable: bool,
     pub(crate) burns: Amount,
 }
 
-/// The lock of a [`ListedOutput`].
+impl Unspent {
+    /// Returns it as a coin of `owner`, if a payment may spend it now.
+    pub(crate) fn coin(&self, owner: Owner) -> Option<Coin> {
+        let Input { outpoint, amount } = self.input();
+        self.spendable.then_some(Coin { outpoint, amount, burns: self.burns, owner })
+    }
+
+    /// Returns the input that spends it, with the amount that the node says it holds.
+    pub(crate) const fn input(&self) -> Input {
+        Input { outpoint: OutPoint { txid: self.txid, index: self.vout }, amount: self.amount }
+    }
+}
+
+/// The lock of an [`Unspent`] output.
 #[derive(Deserialize)]
-pub(crate) struct ListedLock {
+pub(crate) struct Lock {
     #[serde(rename = "type")]
     pub(crate) kind: LockKind,
     pub(crate) validator: Option<timecoin_protocol::keys::PublicKey>,

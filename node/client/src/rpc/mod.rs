@@ -30,7 +30,7 @@ pub mod unproven;
 #[cfg(not(target_family = "wasm"))]
 mod validators;
 
-pub(crate) use answers::{ChainInfo, History, HistoryEntry, ListedOutput};
+pub(crate) use answers::{ChainInfo, History, HistoryEntry, Unspent};
 pub(crate) use blocks::CommittedHeader;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use client::CALL_TIMEOUT;

@@ -1,7 +1,6 @@
 //! Calls about the money of addresses, and about fees.
 
-use super::{Client, Each, ListedOutput, RpcFailure, View};
-use crate::rpc::unproven::Unspent;
+use super::{Client, Each, Unspent, RpcFailure, View};
 use serde::Serialize;
 use serde_json::json;
 use timecoin_api::{BalanceSum, PoolInfo};
@@ -95,10 +94,7 @@ impl Client {
     ) -> Result<Vec<Unspent>, RpcFailure> {
         let after = after
             .map(|Input { outpoint, amount }| json!({"txid": outpoint.txid, "vout": outpoint.index, "amount": amount}));
-        let page: Vec<ListedOutput> = self.ask(UNSPENT, json!([address, {"limit": limit, "after": after}])).await?;
-        page.into_iter()
-            .map(|entry| Unspent::of(entry).ok_or(RpcFailure::Answer { method: UNSPENT, what: "a lock" }))
-            .collect()
+        self.ask(UNSPENT, json!([address, {"limit": limit, "after": after}])).await
     }
 
     /// Returns the `limit` largest outputs of each address, and the [fee rate](Self::fee_rate), in one round trip.
@@ -106,7 +102,7 @@ impl Client {
         &self,
         addresses: &[String],
         limit: usize,
-    ) -> Result<(View, Each<Vec<ListedOutput>>, u64), RpcFailure> {
+    ) -> Result<(View, Each<Vec<Unspent>>, u64), RpcFailure> {
         let mut calls = Vec::from_iter(addresses.iter().map(|address| (UNSPENT, json!([address, {"limit": limit}]))));
         calls.push((POOL, json!([])));
         let (view, mut answers) = self.batch(calls).await?;

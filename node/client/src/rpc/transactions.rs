@@ -3,15 +3,12 @@
 use super::client::Answer;
 use super::{Client, Each, RpcFailure, decoded};
 use serde_json::{Value, json};
-use std::time::Duration;
-use timecoin_api as api;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
 const TRANSACTION: &str = "getrawtransaction";
 const RECEIPT: &str = "getreceipt";
 const FINALITY: &str = "gettransactionfinality";
-const AWAITED_FINALITY: &str = "waittransactionfinality";
 
 /// The caller's reason to think that nodes have a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,15 +88,5 @@ impl Client {
     pub(crate) async fn height_of(&self, txid: Txid) -> Result<Option<u64>, RpcFailure> {
         let status: Value = self.ask_expecting(FINALITY, json!([txid])).await?;
         Ok(status.get("height").and_then(Value::as_u64))
-    }
-
-    pub(crate) async fn finality(&self, txid: &Txid) -> Result<api::Finality, RpcFailure> {
-        self.ask(FINALITY, json!([txid])).await
-    }
-
-    /// Returns the status of a transaction once it is final or rejected.
-    pub(crate) async fn awaited_finality(&self, txid: &Txid, wait: Duration) -> Result<api::Finality, RpcFailure> {
-        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        self.ask(AWAITED_FINALITY, json!([txid, wait_ms])).await
     }
 }

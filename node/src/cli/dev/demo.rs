@@ -6,9 +6,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use serde_json::json;
 use std::time::{Duration, Instant};
-use timecoin_client::Client;
-use timecoin_client::unproven::finality;
-use timecoin_client::{Chain, Order, Trust, Wallet};
+use timecoin_client::{Chain, Client, Order, Trust, Wallet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::hash::Txid;
@@ -64,7 +62,8 @@ pub async fn report(client: &Client, paid: Result<Demonstration, Failure>, outpu
 async fn block_of(client: &Client, txid: &Txid) -> Result<u64, Failure> {
     let wait = async {
         loop {
-            if let Some(height) = finality(client, txid).await?.height {
+            let status = client.call("gettransactionfinality", json!([txid])).await?;
+            if let Some(height) = status.get("height").and_then(serde_json::Value::as_u64) {
                 return Ok(height);
             }
             tokio::time::sleep(BLOCK_PERIOD).await;

@@ -14,11 +14,11 @@ pub(crate) use kinds::{is_circuit, is_loopback, split_peer, why_undialable};
 pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
 pub(crate) use own::{LocalAddresses, Reach};
 
-use super::BootstrapInfo;
 use crate::bounds::{KNOWN_PEERS_MAX, REDIALS_MAX};
 use backoff::PeerBackoff;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
+use timecoin_api::BootstrapPeer;
 use std::collections::HashMap;
 use std::time::Instant;
 
@@ -369,7 +369,7 @@ impl AddressBook {
     }
 
     /// Returns the state of each bootstrap address.
-    pub(super) fn bootstrap(&self, is_connected: impl Fn(&PeerId) -> bool) -> Vec<BootstrapInfo> {
+    pub(super) fn bootstrap(&self, is_connected: impl Fn(&PeerId) -> bool) -> Vec<BootstrapPeer> {
         let mut infos = Vec::new();
         for (target, known) in &self.known {
             let connected = matches!(target, Target::Peer(peer) if is_connected(peer));
@@ -379,7 +379,7 @@ impl AddressBook {
                     Target::Address(_) => address.clone(),
                 };
                 let error = if connected { None } else { error.clone() };
-                infos.push(BootstrapInfo { address: address.to_string(), connected, error });
+                infos.push(BootstrapPeer { address: address.to_string(), connected, error });
             }
         }
         infos.sort_by(|one, two| one.address.cmp(&two.address));

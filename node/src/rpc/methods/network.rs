@@ -2,7 +2,7 @@
 
 use super::define::{cost, methods};
 use super::pool::minimum_fees;
-use crate::network::{BootstrapInfo, PeerInfo, Position};
+use crate::network::{PeerInfo, Position};
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, required};
@@ -85,13 +85,9 @@ fn network_info(context: &Context, _: &Args) -> Result<NetworkInfo, RpcError> {
     };
     if !context.is_public() {
         info.localaddresses.extend(view.listening.load().iter().map(ToString::to_string));
-        info.bootstrap.extend(view.bootstrap.load().iter().cloned().map(bootstrap_peer));
+        info.bootstrap.extend(view.bootstrap.load().iter().cloned());
     }
     Ok(info)
-}
-
-fn bootstrap_peer(BootstrapInfo { address, connected, error }: BootstrapInfo) -> BootstrapPeer {
-    BootstrapPeer { address, connected, error }
 }
 
 fn set_network_active(context: &Context, args: &Args) -> Result<bool, RpcError> {

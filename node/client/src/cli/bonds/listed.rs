@@ -1,8 +1,9 @@
 //! A wallet's bonds, as a node lists them.
 
-use crate::rpc::unproven::{LockShape, unspent};
+use crate::rpc::unproven::unspent;
 use crate::{Chain, Error, Wallet};
 use std::collections::BTreeMap;
+use timecoin_api::LockKind;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::Input;
@@ -38,7 +39,7 @@ pub(super) async fn holders(wallet: &Wallet) -> Result<Vec<Owner>, Error> {
 pub(super) async fn bonds_of(chain: &Chain, owner: &Owner) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
     let mut bonds: BTreeMap<PublicKey, Vec<Input>> = BTreeMap::new();
     for output in unspent(chain.client(), owner, chain.network().kind).await? {
-        if let LockShape::Bond { validator } = output.lock {
+        if let (LockKind::Bond, Some(validator)) = (output.lock.kind, output.lock.validator) {
             bonds.entry(validator).or_default().push(output.input());
         }
     }

@@ -11,7 +11,7 @@ use crate::keys::{
 use crate::payments::journal::{Known, Open, Record, Stage};
 use crate::payments::order::Kind;
 use crate::rpc::Survey;
-use crate::rpc::unproven::{Unspent, limits, unspent};
+use crate::rpc::unproven::{limits, unspent};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, Order};
 use std::cmp::Reverse;
@@ -87,7 +87,7 @@ impl Wallet {
         for (owner, page) in owners.iter().zip(pages) {
             let page = page?;
             offer.is_whole &= page.len() < limit;
-            let coins = page.into_iter().filter_map(|entry| Unspent::of(entry)?.coin(*owner));
+            let coins = page.into_iter().filter_map(|entry| entry.coin(*owner));
             offer.coins.extend(coins.filter(|coin| seen.insert(coin.outpoint)));
         }
         Ok(offer)
