@@ -1,126 +1,31 @@
-//! The endpoints file of a network. It has the format that `timed dev` writes, to which
-//! `testnet up` adds process ids and directories.
+//! Reads the endpoints file of `timed dev` or `testnet up`.
 
-use crate::failure::{Failure, Misuse};
-use serde::{Deserialize, Serialize};
-use std::path::{Path, PathBuf};
-use timecoin_node::wallet::{Phrase, replace_private};
-use timecoin_protocol::address::{NetworkKind, Owner, address_text};
-use timecoin_protocol::hash::GenesisHash;
-use timecoin_protocol::keys::SecretKey;
+pub use timecoin_node::cli::{Account, Endpoints, NodeEndpoints};
 
-/// Everything a client needs to use a network.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Endpoints {
-    /// Name of the network.
-    pub network: String,
-    /// Its genesis hash.
-    pub genesis_hash: GenesisHash,
-    /// Its data directory.
-    pub data_dir: PathBuf,
-    /// Recovery phrase of the accounts.
-    pub mnemonic: String,
-    /// Funded addresses.
-    pub accounts: Vec<Account>,
-    /// The nodes, numbered from 1.
-    pub nodes: Vec<NodeEndpoints>,
+use crate::failure::Misuse;
+use std::path::Path;
+
+/// Reads the file.
+///
+/// # Errors
+/// The file cannot be read, is malformed, or names no node with WebSocket RPC or no account with a key.
+pub fn read(file: &Path) -> Result<Endpoints, Misuse> {
+    let malformed = |reason: String| Misuse::Endpoints { file: file.to_owned(), reason };
+    let text = std::fs::read_to_string(file).map_err(|error| malformed(error.to_string()))?;
+    let endpoints: Endpoints =
+        serde_json::from_str(&text).map_err(|error| malformed(timecoin_client::text::json_fault(&error)))?;
+    if endpoints.nodes.is_empty() || endpoints.nodes.iter().any(|node| node.ws.is_none()) {
+        return Err(malformed("every node needs the field ws".into()));
+    }
+    if endpoints.accounts.is_empty() || endpoints.accounts.iter().any(|account| account.key().is_none()) {
+        return Err(malformed("every account needs a private_key of 64 hexadecimal digits".into()));
+    }
+    Ok(endpoints)
 }
 
-/// A funded address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Account {
-    /// The address.
-    pub address: String,
-    /// Its secret key: 64 hexadecimal digits.
-    pub private_key: String,
-}
-
-/// Account of the funded addresses in the recovery phrase of a development network.
-const FUNDED_ACCOUNT: u32 = 0;
-/// Number of funded addresses.
-const FUNDED: u32 = 10;
-
-impl Account {
-    /// Returns the funded addresses of the network with this recovery phrase.
-    #[must_use]
-    pub fn funded(phrase: &Phrase) -> Vec<Self> {
-        let keys = phrase.keys(NetworkKind::Devnet, FUNDED_ACCOUNT, 0..FUNDED);
-        let account = |key: &SecretKey| Self {
-            address: address_text(&Owner::from(&key.public()), NetworkKind::Devnet),
-            private_key: hex::encode(key.seed()),
-        };
-        keys.iter().map(account).collect()
-    }
-
-    /// Returns the secret key, or `None` if it is malformed.
-    #[must_use]
-    pub fn key(&self) -> Option<SecretKey> {
-        let mut seed = [0; 32];
-        hex::decode_to_slice(&self.private_key, &mut seed).ok()?;
-        Some(SecretKey::from_seed(&seed))
-    }
-}
-
-/// One node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeEndpoints {
-    /// Node number, starting at 1.
-    pub number: usize,
-    /// Peer id, in base58.
-    pub peer_id: String,
-    /// JSON-RPC over HTTP.
-    pub rpc: Option<String>,
-    /// JSON-RPC over WebSocket.
-    pub ws: Option<String>,
-    /// Prometheus metrics.
-    pub metrics: Option<String>,
-    /// The block explorer.
-    #[serde(default)]
-    pub web: Option<String>,
-    /// Listening addresses for peers.
-    pub addresses: Vec<String>,
-    /// Its process id, if it runs in its own process.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pid: Option<u32>,
-    /// Its directory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub directory: Option<PathBuf>,
-}
-
-impl Endpoints {
-    /// Reads the file.
-    ///
-    /// # Errors
-    /// The file cannot be read, is malformed, or names no node with WebSocket RPC or no account
-    /// with a key.
-    pub fn read(file: &Path) -> Result<Self, Misuse> {
-        let malformed = |reason: String| Misuse::Endpoints { file: file.to_owned(), reason };
-        let text = std::fs::read_to_string(file).map_err(|error| malformed(error.to_string()))?;
-        let endpoints: Self =
-            serde_json::from_str(&text).map_err(|error| malformed(timecoin_client::text::json_fault(&error)))?;
-        if endpoints.nodes.is_empty() || endpoints.nodes.iter().any(|node| node.ws.is_none()) {
-            return Err(malformed("every node needs the field ws".into()));
-        }
-        if endpoints.accounts.is_empty() || endpoints.accounts.iter().any(|account| account.key().is_none()) {
-            return Err(malformed("every account needs a private_key of 64 hexadecimal digits".into()));
-        }
-        Ok(endpoints)
-    }
-
-    /// Writes the file; it holds keys, so only its owner can read it.
-    ///
-    /// # Errors
-    /// The file is of another kind, or cannot be written.
-    pub fn write(&self, file: &Path) -> Result<(), Failure> {
-        let text = serde_json::to_vec_pretty(self).map_err(|error| Failure::io("write", file)(error.into()))?;
-        timecoin_client::wallet::check_json_kind(file, &["genesis_hash", "accounts", "nodes"])?;
-        Ok(replace_private(file, &text)?)
-    }
-
-    /// WebSocket addresses of the nodes, in order.
-    pub(crate) fn sockets(&self) -> impl Iterator<Item = &str> {
-        self.nodes.iter().filter_map(|node| node.ws.as_deref())
-    }
+/// Returns the WebSocket addresses of the nodes, in order.
+pub(crate) fn sockets(endpoints: &Endpoints) -> impl Iterator<Item = &str> {
+    endpoints.nodes.iter().filter_map(|node| node.ws.as_deref())
 }
 
 #[cfg(test)]
@@ -128,25 +33,12 @@ mod tests {
     use super::*;
 
     fn endpoints() -> Endpoints {
-        let node = NodeEndpoints {
-            number: 1,
-            peer_id: "12D3".into(),
-            rpc: Some("http://127.0.0.1:1".into()),
-            ws: Some("ws://127.0.0.1:1".into()),
-            metrics: None,
-            web: None,
-            addresses: Vec::new(),
-            pid: Some(7),
-            directory: None,
-        };
-        Endpoints {
-            network: "test".into(),
-            genesis_hash: GenesisHash([3; 32]),
-            data_dir: "/tmp/x".into(),
-            mnemonic: "words".into(),
-            accounts: vec![Account { address: "dtime1".into(), private_key: "07".repeat(32) }],
-            nodes: vec![node],
-        }
+        let file = serde_json::json!({
+            "network": "test", "genesis_hash": "03".repeat(32), "data_dir": "/tmp/x", "mnemonic": "words",
+            "accounts": [{"address": "dtime1", "private_key": "07".repeat(32)}],
+            "nodes": [{"number": 1, "peer_id": "12D3", "ws": "ws://127.0.0.1:1", "addresses": [], "pid": 7}],
+        });
+        serde_json::from_value(file).unwrap()
     }
 
     #[test]
@@ -154,7 +46,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("endpoints.json");
         endpoints().write(&file).unwrap();
-        assert_eq!(Endpoints::read(&file).unwrap(), endpoints());
+        assert_eq!(read(&file).unwrap(), endpoints());
         assert_eq!(endpoints().accounts[0].key().unwrap().seed(), [7; 32]);
     }
 
@@ -167,7 +59,7 @@ mod tests {
         value["nodes"][0].as_object_mut().unwrap().remove("pid");
         value["accounts"][0]["genesis_amount"] = 5.into();
         std::fs::write(&file, value.to_string()).unwrap();
-        assert_eq!(Endpoints::read(&file).unwrap().nodes[0].pid, None);
+        assert_eq!(read(&file).unwrap().nodes[0].pid, None);
     }
 
     #[test]
@@ -177,11 +69,11 @@ mod tests {
         let mut silent = endpoints();
         silent.nodes[0].ws = None;
         silent.write(&file).unwrap();
-        assert!(Endpoints::read(&file).unwrap_err().to_string().contains("ws"));
+        assert!(read(&file).unwrap_err().to_string().contains("ws"));
         let mut poor = endpoints();
         poor.accounts[0].private_key = "zz".into();
         poor.write(&file).unwrap();
-        assert!(Endpoints::read(&file).unwrap_err().to_string().contains("private_key"));
-        assert!(Endpoints::read(&directory.path().join("none")).is_err());
+        assert!(read(&file).unwrap_err().to_string().contains("private_key"));
+        assert!(read(&directory.path().join("none")).is_err());
     }
 }

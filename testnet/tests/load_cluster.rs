@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 use timecoin_harness::{Process, command};
 use timecoin_testnet::cluster::{Cluster, ClusterOptions};
-use timecoin_testnet::endpoints::Endpoints;
+use timecoin_testnet::endpoints;
 use timecoin_testnet::load::{Connections, RunOptions, Shape, run};
 
 /// Time allowed for the load to settle.
@@ -98,7 +98,7 @@ fn up_writes_its_endpoints_and_stops_every_node_when_it_is_told_to() {
     let mut up = Process::start(command.arg("--timed").arg(timed()));
     // `up` prints this line last, once all nodes are ready.
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}
-    let endpoints = Endpoints::read(&file).unwrap();
+    let endpoints = endpoints::read(&file).unwrap();
     let pids: Vec<u32> = endpoints.nodes.iter().map(|node| node.pid.unwrap()).collect();
     assert!(pids.len() == 3 && pids.iter().all(|pid| is_running(*pid)));
 

@@ -21,6 +21,7 @@ mod logging;
 mod remedy;
 mod timed;
 
+pub use dev::{Account, Endpoints, NodeEndpoints};
 pub use failure::{Failure, Misuse};
 pub use timecoin_client::cli::main as time_cli_main;
 pub use timed::main as timed_main;

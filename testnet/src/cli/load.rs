@@ -94,7 +94,7 @@ impl LoadArgs {
         self.check()?;
         let mut stop = StopSignals::listen().map_err(Failure::Runtime)?;
         if let Some(file) = &self.endpoints {
-            return self.interruptible(&Endpoints::read(file)?, &mut stop).await;
+            return self.interruptible(&crate::endpoints::read(file)?, &mut stop).await;
         }
         let home = Home::new(None)?;
         let options = self.cluster.options(home.path())?;

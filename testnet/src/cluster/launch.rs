@@ -7,6 +7,7 @@ use crate::failure::{Failure, Misuse};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use timecoin_node::wallet::{Phrase, read_private_text};
+use timecoin_protocol::hash::GenesisHash;
 use tokio::process::Command;
 
 /// Maximum number of nodes in a cluster.
@@ -136,15 +137,13 @@ fn endpoints(
 ) -> Result<Endpoints, Failure> {
     let words = read_private_text(&options.directory.join("mnemonic.txt"))?;
     let phrase = Phrase::parse(&words)?;
-    let unusable = |error: timecoin_protocol::hash::HexError| {
-        Failure::io("understand the genesis hash in", &options.directory)(std::io::Error::other(error))
-    };
     let first = announcements.first();
     Ok(Endpoints {
         network: first.map(|first| first.network.clone()).unwrap_or_default(),
-        genesis_hash: first.map(|first| first.genesis_hash.as_str()).unwrap_or_default().parse().map_err(unusable)?,
+        genesis_hash: first.map_or(GenesisHash([0; 32]), |first| first.genesis_hash),
         data_dir: options.directory.clone(),
         mnemonic: phrase.words().to_string(),
+        wallet: None,
         accounts: Account::funded(&phrase),
         nodes: nodes.iter().zip(announcements).map(|(node, said)| node_endpoints(node, said)).collect(),
     })
@@ -154,9 +153,12 @@ fn node_endpoints(node: &NodeProcess, said: &Announcement) -> NodeEndpoints {
     NodeEndpoints {
         number: node.number,
         peer_id: said.peer_id.clone(),
+        validator_key: said.validator,
         rpc: said.rpc.clone(),
+        public_rpc: said.public_rpc.clone(),
         ws: said.rpc.as_ref().map(|url| url.replacen("http", "ws", 1)),
         metrics: said.metrics.clone(),
+        ready: said.metrics.as_ref().map(|url| url.replace("/metrics", "/readyz")),
         web: said.web.clone(),
         addresses: said.peers.clone(),
         pid: Some(node.pid),

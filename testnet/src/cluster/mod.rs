@@ -78,7 +78,7 @@ impl Cluster {
     /// Returns the address of the first node's public endpoint, if the settings open one.
     #[must_use]
     pub fn public_rpc(&self) -> Option<SocketAddr> {
-        self.nodes.first()?.public_rpc
+        self.endpoints.nodes.first()?.public_rpc.as_ref()?.strip_prefix("http://")?.parse().ok()
     }
 
     /// Starts a follower on OS-assigned ports with an open-file limit of `files`, and waits until
@@ -102,7 +102,7 @@ impl Cluster {
     async fn ready(&mut self) -> Result<(), Failure> {
         let deadline = Instant::now() + READY_TIMEOUT;
         let others = self.nodes.len().saturating_sub(1);
-        let sockets: Vec<String> = self.endpoints.sockets().map(str::to_owned).collect();
+        let sockets: Vec<String> = self.crate::endpoints::sockets(endpoints).map(str::to_owned).collect();
         for (at, socket) in sockets.iter().enumerate() {
             let client = NodeClient::connect(socket).await?;
             while let Some(missing) = missing(&client, others).await? {

@@ -4,7 +4,6 @@ use crate::failure::Failure;
 use serde::Deserialize;
 use std::ffi::OsString;
 use std::io::{Read as _, Seek as _, SeekFrom};
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -25,17 +24,20 @@ pub struct Announcement {
     /// Name of the network.
     pub network: String,
     /// Its genesis hash.
-    pub genesis_hash: String,
+    pub genesis_hash: timecoin_protocol::hash::GenesisHash,
     /// Peer id, in base58.
     pub peer_id: String,
     /// Listening addresses for peers.
     pub peers: Vec<String>,
     /// JSON-RPC over HTTP.
     pub rpc: Option<String>,
+    /// The public endpoint.
+    pub public_rpc: Option<String>,
+    /// The key that votes.
+    pub validator: Option<timecoin_protocol::keys::PublicKey>,
     /// Prometheus metrics.
     pub metrics: Option<String>,
     /// The block explorer.
-    #[serde(default)]
     pub web: Option<String>,
 }
 
@@ -48,8 +50,6 @@ pub struct NodeProcess {
     pub directory: PathBuf,
     /// Its process id.
     pub pid: u32,
-    /// Address of its public endpoint, once it has announced one.
-    pub(super) public_rpc: Option<SocketAddr>,
     log: PathBuf,
     child: Child,
     /// The node's standard input. It closes when this process dies, which stops the node. Held
@@ -108,7 +108,7 @@ impl NodeProcess {
         let mut child = command.spawn().map_err(Failure::io("start", program))?;
         let pid = child.id().unwrap_or_default();
         let lifeline = child.stdin.take();
-        Ok(Self { number, directory: directory.to_owned(), pid, public_rpc: None, log, child, _lifeline: lifeline })
+        Ok(Self { number, directory: directory.to_owned(), pid, log, child, _lifeline: lifeline })
     }
 
     /// Waits until the node reports its addresses.
@@ -129,9 +129,6 @@ impl NodeProcess {
         }
         let announcement = serde_json::from_str(&line)
             .map_err(|error| Failure::io("understand the output of", &self.directory)(error.into()))?;
-        // `Announcement` is public, and cannot get further fields.
-        let fields: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
-        self.public_rpc = fields.get("public_rpc").and_then(|url| url.as_str()?.strip_prefix("http://")?.parse().ok());
         // Keep draining the pipe until the process exits, so that the node never blocks on it.
         tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
         Ok(announcement)

@@ -187,6 +187,7 @@ impl Cluster {
             genesis_hash: info.genesis_hash.parse().unwrap(),
             data_dir: self.directory.path().to_owned(),
             mnemonic: words,
+            wallet: None,
             accounts: Account::funded(&phrase),
             nodes: Vec::new(),
         }

@@ -1,12 +1,12 @@
-//! The endpoints and accounts of a development network, as a JSON file.
+//! The endpoints and accounts of a development network, as the JSON file of `timed dev` and `testnet up`.
 
 use super::network::RunningNetwork;
 use crate::cli::devnet::{Devnet, FUNDS, dev_address, funded_keys};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::own_address;
 use crate::node::Node;
-use crate::wallet::{Voucher, replace_private};
-use serde::Serialize;
+use crate::wallet::{Phrase, Voucher, replace_private};
+use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use timecoin_client::wallet::check_json_kind;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
@@ -17,7 +17,7 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 const POCKET_MONEY: Amount = Amount(100 * UNITS_PER_TIME);
 
 /// Everything a client needs to use the network.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoints {
     /// Name of the network.
     pub network: String,
@@ -36,18 +36,20 @@ pub struct Endpoints {
 }
 
 /// A funded address.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
     /// The address.
     pub address: String,
     /// Its secret key: 64 hexadecimal digits.
     pub private_key: String,
     /// Balance at genesis, in units.
+    #[serde(default)]
     pub genesis_amount: Amount,
 }
 
 /// One node.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct NodeEndpoints {
     /// Node number, starting at 1.
     pub number: usize,
@@ -69,11 +71,32 @@ pub struct NodeEndpoints {
     pub web: Option<String>,
     /// Listening addresses for peers.
     pub addresses: Vec<String>,
+    /// Its process id, if it runs in its own process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pid: Option<u32>,
+    /// Its directory, in that case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub directory: Option<PathBuf>,
+}
+
+impl Account {
+    /// Returns the funded addresses of the network with this recovery phrase.
+    #[must_use]
+    pub fn funded(phrase: &Phrase) -> Vec<Self> {
+        let account = |key| Self { address: dev_address(key), private_key: hex::encode(key.seed()), genesis_amount: FUNDS };
+        funded_keys(phrase).iter().map(account).collect()
+    }
+
+    /// Returns the secret key, or `None` if it is malformed.
+    #[must_use]
+    pub fn key(&self) -> Option<SecretKey> {
+        Some(SecretKey::from_seed(&hex::FromHex::from_hex(&self.private_key).ok()?))
+    }
 }
 
 impl Endpoints {
     /// Collects the endpoints of a running network.
-    pub fn new(home: &Path, devnet: &Devnet, network: &RunningNetwork) -> Self {
+    pub(super) fn new(home: &Path, devnet: &Devnet, network: &RunningNetwork) -> Self {
         let keys = funded_keys(&devnet.phrase);
         let page = network.nodes.first().and_then(|node| node.view.invitation.wallet.get());
         let voucher = keys.last().map(|key| Voucher::new(key.clone()).with_share(POCKET_MONEY));
@@ -83,7 +106,7 @@ impl Endpoints {
             data_dir: home.to_owned(),
             mnemonic: devnet.phrase.words().to_string(),
             wallet: voucher.zip(page).map(|(voucher, page)| voucher.link(page)),
-            accounts: keys.iter().map(account).collect(),
+            accounts: Account::funded(&devnet.phrase),
             nodes: network.nodes.iter().zip(1..).map(|(node, number)| endpoints_of(node, number)).collect(),
         }
     }
@@ -112,10 +135,6 @@ impl Endpoints {
     }
 }
 
-fn account(key: &SecretKey) -> Account {
-    Account { address: dev_address(key), private_key: hex::encode(key.seed()), genesis_amount: FUNDS }
-}
-
 fn endpoints_of(node: &Node, number: usize) -> NodeEndpoints {
     let [rpc, metrics, web] = [node.rpc, node.metrics, node.web].map(|listen| listen.map(own_address));
     NodeEndpoints {
@@ -129,5 +148,6 @@ fn endpoints_of(node: &Node, number: usize) -> NodeEndpoints {
         ready: metrics.map(|address| format!("http://{address}/readyz")),
         web: web.map(|address| format!("http://{address}/")),
         addresses: node.addresses.iter().map(ToString::to_string).collect(),
+        ..NodeEndpoints::default()
     }
 }

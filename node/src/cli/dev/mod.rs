@@ -10,6 +10,8 @@ mod network;
 mod servers;
 mod status;
 
+pub use endpoints::{Account, Endpoints, NodeEndpoints};
+
 use super::STOP_GRACE;
 use super::console::{self, end_line};
 use super::devnet::{Devnet, SECRET_FILES, dev_phrase, hide_from_git};
@@ -21,7 +23,6 @@ use crate::exit::Exit;
 use crate::platform::StopSignals;
 use crate::wallet::Phrase;
 use clap::Args;
-use endpoints::Endpoints;
 use network::RunningNetwork;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
