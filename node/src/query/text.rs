@@ -18,8 +18,7 @@ pub fn duration(micros: u64) -> String {
         100..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
         10_000..1_000_000 => format!("{} ms", micros / 1_000),
         1_000_000..60_000_000 => format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000),
-        60_000_000..7_200_000_000 => format!("{} min", micros / 60_000_000),
-        _ => format!("{} h", micros / 3_600_000_000),
+        _ => crate::clock::span_text(micros / 1_000),
     }
 }
 
@@ -37,6 +36,6 @@ mod tests {
     fn shares_and_times_are_short() {
         assert_eq!([percent(2, 3), percent(1, 1), percent(0, 0)], ["66.6 %", "100 %", "0 %"]);
         assert_eq!([99, 100].map(duration), ["< 0.1 ms", "0.1 ms"]);
-        assert_eq!([8_490, 14_999, 1_250_000, 90_000_000].map(duration), ["8.4 ms", "14 ms", "1.2 s", "1 min"]);
+        assert_eq!([8_490, 14_999, 1_250_000, 90_000_000].map(duration), ["8.4 ms", "14 ms", "1.2 s", "90 s"]);
     }
 }

@@ -6,7 +6,7 @@
 use crate::chain::history::{Entry, Extent, Query, Statement};
 use crate::host::Stopwatch;
 use crate::rpc::LAG_WAIT;
-use crate::text::{clean_text, date};
+use crate::text::{clean_text, date, offset_minutes};
 use crate::{Chain, Error};
 use clap::Args;
 use std::time::{Duration, UNIX_EPOCH};
@@ -62,19 +62,10 @@ fn parse_date(text: &str) -> Result<u64, &'static str> {
         };
         let rest = FULL_DATE.get(start.len()..).filter(|rest| rest.starts_with(['-', 'T', ':', 'Z']))?;
         let local = humantime::parse_rfc3339(&format!("{start}{rest}")).ok()?.duration_since(UNIX_EPOCH).ok()?;
-        Some(local.as_secs().saturating_add_signed(-offset_seconds(offset)?) * 1_000)
+        let minutes = if offset.is_empty() { 0 } else { offset_minutes(offset)? };
+        Some(local.as_secs().saturating_add_signed(-60 * minutes) * 1_000)
     };
     read().ok_or("write a valid date with the year first, as 2027-01, 2027-01-31 or 2027-01-31T18:00+01:00")
-}
-
-/// Reads an offset from UTC such as `+01:00` or `-0530`. An empty one is 0.
-fn offset_seconds(text: &str) -> Option<i64> {
-    let Some((sign, digits)) = text.split_at_checked(1) else { return Some(0) };
-    let digits = digits.replace(':', "") + if digits.len() == 2 { "00" } else { "" };
-    let (hours, minutes) = digits.split_at_checked(2).filter(|(_, minutes)| minutes.len() == 2)?;
-    let below = |text: &str, bound| text.parse().ok().filter(|number: &i64| (0..bound).contains(number));
-    let seconds = 3_600 * below(hours, 24)? + 60 * below(minutes, 60)?;
-    Some(if sign == "-" { -seconds } else { seconds })
 }
 
 impl Period {

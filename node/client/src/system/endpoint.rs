@@ -75,14 +75,18 @@ fn retry_after<B>(response: &Response<B>) -> Option<Duration> {
     text.parse().ok().map(Duration::from_secs).or_else(date)
 }
 
+/// Returns the error of TLS behind a failed request.
+pub(crate) fn tls_error(error: &ureq::Error) -> Option<&rustls::Error> {
+    match error {
+        ureq::Error::Rustls(error) => Some(error),
+        ureq::Error::Io(error) => error.get_ref()?.downcast_ref(),
+        _ => None,
+    }
+}
+
 /// Returns the fault of TLS in an error, if a user can mend it.
 fn tls_fault(error: &ureq::Error) -> Option<Cause> {
-    let error = match error {
-        ureq::Error::Rustls(error) => error,
-        ureq::Error::Io(error) => error.get_ref()?.downcast_ref()?,
-        _ => return None,
-    };
-    match error {
+    match tls_error(error)? {
         rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented => Some(Cause::Certificate),
         rustls::Error::InvalidMessage(_) => Some(Cause::NoTls),
         _ => None,

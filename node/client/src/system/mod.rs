@@ -9,7 +9,7 @@ mod storage;
 pub mod threads;
 mod tunnel;
 
-pub(crate) use endpoint::tls_for;
+pub(crate) use endpoint::{tls_error, tls_for};
 pub(crate) use proxy::{Choice as ProxyChoice, proxy_for};
 pub(crate) use sender::Sender;
 #[cfg(test)]

@@ -10,7 +10,7 @@ pub use files::{TEXT_BYTES_MAX, clean_path, read_text};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use files::{decode, directory_error, read_bytes, read_bytes_within, read_from};
 #[cfg(not(target_family = "wasm"))]
-pub use parsing::{json_fault, parse_toml, toml_advice};
+pub use parsing::{json_fault, offset_minutes, parse_toml, toml_advice};
 
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -67,3 +67,25 @@ pub fn toml_advice(text: &str, error: &toml::de::Error) -> &'static str {
         ""
     }
 }
+
+/// Returns the minutes by which a zone is ahead of UTC: `Z`, `UTC`, `+01:00`, `-0530` or `GMT+1`.
+#[must_use]
+pub fn offset_minutes(zone: &str) -> Option<i64> {
+    if matches!(zone, "Z" | "UTC" | "GMT") {
+        return Some(0);
+    }
+    let offset = zone.strip_prefix("UTC").or_else(|| zone.strip_prefix("GMT")).unwrap_or(zone);
+    let (sign, digits) = match offset.split_at_checked(1)? {
+        ("+", digits) => (1, digits),
+        ("-", digits) => (-1, digits),
+        _ => return None,
+    };
+    let (hours, minutes) = match digits.split_once(':') {
+        Some(parts) => parts,
+        None if digits.len() == 4 => digits.split_at_checked(2)?,
+        None => (digits, "0"),
+    };
+    let hours = hours.parse::<u8>().ok().filter(|hours| *hours < 24)?;
+    let minutes = minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?;
+    Some(sign * (i64::from(hours) * 60 + i64::from(minutes)))
+}

@@ -38,19 +38,14 @@ impl Claimant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The TimeCoin address was paid in this interval.
-    #[error("this address was paid already; it can ask again in {}", duration_text(*.0))]
+    #[error("this address was paid already; it can ask again in {}", span_text(.0.as_secs().saturating_add(1).saturating_mul(1_000)))]
     Address(Duration),
     /// The IP address was paid in this interval.
-    #[error("a request from your IP address was paid already; ask again in {}", duration_text(*.0))]
+    #[error("a request from your IP address was paid already; ask again in {}", span_text(.0.as_secs().saturating_add(1).saturating_mul(1_000)))]
     Line(Duration),
     /// Too many claims are remembered.
     #[error("too many payments were made recently; try again later")]
     Full,
-}
-
-fn duration_text(left: Duration) -> String {
-    let minutes = left.as_secs().div_ceil(60);
-    if minutes < 120 { format!("{minutes} min") } else { format!("{} h", minutes.div_ceil(60)) }
 }
 
 /// Remembers who was paid in the last interval.

@@ -3,7 +3,7 @@
 use super::url::WebhookUrl;
 use crate::chain::watch::Declined;
 use crate::chain::watch::signature::{Secret, signature};
-use crate::system::{ProxyChoice, Sender, tls_for};
+use crate::system::{ProxyChoice, Sender, tls_error, tls_for};
 use crate::text::printable;
 use rustls::AlertDescription;
 use serde_json::Value;
@@ -137,14 +137,6 @@ pub(super) fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Durati
         httpdate::parse_http_date(value).ok()?.duration_since(shop_now.unwrap_or(now)).ok()?
     };
     Some(pause.min(RETRY_AFTER_MAX)).filter(|pause| !pause.is_zero())
-}
-
-fn tls_error(error: &ureq::Error) -> Option<&rustls::Error> {
-    match error {
-        ureq::Error::Rustls(error) => Some(error),
-        ureq::Error::Io(error) => error.get_ref()?.downcast_ref(),
-        _ => None,
-    }
 }
 
 /// Returns the cause of a failed request, for people.

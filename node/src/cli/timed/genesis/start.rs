@@ -7,7 +7,7 @@ use crate::clock::{date, date_text, span_text};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
-use timecoin_client::text::clean_text;
+use timecoin_client::text::{clean_text, offset_minutes};
 use timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX;
 use timecoin_protocol::genesis::Params;
 
@@ -83,27 +83,6 @@ fn parse_date(text: &str) -> Result<u64, String> {
     let unknown = || format!("\"{zone}\" is not a known zone; use a 24-hour time with UTC, or an offset like +01:00");
     let offset_ms = offset_minutes(&zone).ok_or_else(unknown)?.saturating_mul(60_000);
     local_ms.and_then(|local_ms| local_ms.checked_add_signed(offset_ms.saturating_neg())).ok_or(FORM.into())
-}
-
-/// Returns the minutes by which a zone is ahead of UTC: `Z`, `UTC`, `+01:00`, `-0530` or `GMT+1`.
-fn offset_minutes(zone: &str) -> Option<i64> {
-    if matches!(zone, "Z" | "UTC" | "GMT") {
-        return Some(0);
-    }
-    let offset = zone.strip_prefix("UTC").or_else(|| zone.strip_prefix("GMT")).unwrap_or(zone);
-    let (sign, digits) = match offset.split_at_checked(1)? {
-        ("+", digits) => (1, digits),
-        ("-", digits) => (-1, digits),
-        _ => return None,
-    };
-    let (hours, minutes) = match digits.split_once(':') {
-        Some(parts) => parts,
-        None if digits.len() == 4 => digits.split_at_checked(2)?,
-        None => (digits, "0"),
-    };
-    let hours = hours.parse::<u8>().ok().filter(|hours| *hours < 24)?;
-    let minutes = minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?;
-    Some(sign * (i64::from(hours) * 60 + i64::from(minutes)))
 }
 
 /// Returns the payments per second that blocks take before votes cost more: 90 % of a block (P-6).
