@@ -40,7 +40,7 @@ impl Error {
                  this fee, add --max-fee {}",
                 format_time(with_margin(*fee))
             )),
-            Self::Usage { remedy, .. } => Some(remedy_hint(*remedy).to_owned()),
+            Self::Usage { remedy, .. } => Some(remedy_hint(*remedy)),
             Self::Unproven { is_at_checkpoint: true, .. } => Some(cause_hint(Cause::Checkpoint).to_owned()),
             Self::Unproven { .. } => Some("ask another node with --rpc".to_owned()),
             Self::OtherNetwork { .. } => Some(
@@ -120,8 +120,8 @@ const fn cause_hint(cause: Cause) -> &'static str {
     }
 }
 
-const fn remedy_hint(remedy: Remedy) -> &'static str {
-    match remedy {
+fn remedy_hint(remedy: Remedy) -> String {
+    let hint = match remedy {
         Remedy::PayRequest => "pay it with `time-cli pay`",
         Remedy::GiveAmount => "write one after it",
         Remedy::GiveRefundAmount => "write the amount after the txid",
@@ -129,7 +129,23 @@ const fn remedy_hint(remedy: Remedy) -> &'static str {
         Remedy::GiveFirstBlock => "start again with the height of the first block to report, such as `--from 1`",
         Remedy::RenameProgress => "name another file with --progress",
         Remedy::RestartProgress => "check --rpc and --genesis, or begin a new file with `--progress FILE --from 1`",
-    }
+        Remedy::SkipBlocksBelow(first) => return format!("add an archive node, or skip them with `--from {first}`"),
+        Remedy::SignElsewhere => "name a --signer, or write the payment into a file with --unsigned FILE",
+        Remedy::AddSignature => {
+            "add it with `time-cli sign` where its key is, with --validator-key if that is a validator's"
+        }
+        Remedy::AskMember => "another member must add one with `time-cli sign`",
+        Remedy::Forget => "if not, give it up with --forget",
+        Remedy::BondLess => {
+            "bond less, or start the key's node and repeat this command with that node's --rpc and --cookie"
+        }
+        Remedy::WithdrawLater => {
+            "repeat this command when they run or their weight has faded, or first let a new key gain weight (KEYS.md); \
+             --force withdraws anyway"
+        }
+        Remedy::NameState => "name its KEYSTORE.state, or DIR/ADDRESS if it used --state-dir DIR",
+    };
+    hint.to_owned()
 }
 
 /// Returns a limit that allows a fee at the next try too. One that includes a burn is a validator's, whose rewards may

@@ -194,6 +194,22 @@ pub enum Remedy {
     RenameProgress,
     /// Check a watcher's network, or begin anew on this one.
     RestartProgress,
+    /// Give a watcher a node with older blocks, or this first block.
+    SkipBlocksBelow(u64),
+    /// Let a signer sign, or write a draft.
+    SignElsewhere,
+    /// Add the signature of a missing key to a draft.
+    AddSignature,
+    /// Let another member of the group sign a draft.
+    AskMember,
+    /// Give up a payment that cannot be cancelled.
+    Forget,
+    /// Bond less, or through the validator's own node.
+    BondLess,
+    /// Withdraw once the other validators are a quorum.
+    WithdrawLater,
+    /// Name the state directory of the other wallet.
+    NameState,
 }
 
 macro_rules! input_errors {

@@ -93,6 +93,8 @@ const fn advice(remedy: Remedy) -> &'static str {
         Remedy::GiveFirstBlock => "; start again with the height of the first block to report, such as `from: 1`",
         Remedy::RenameProgress => "; give another `name`",
         Remedy::RestartProgress => "; check `rpc` and `genesis`, or give another `name` and `from: 1`",
+        Remedy::SkipBlocksBelow(_) => "; add an archive node to `rpc`, or give that height in `from`",
+        _ => "",
     }
 }
 

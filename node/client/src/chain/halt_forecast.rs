@@ -6,7 +6,7 @@
 
 use crate::host::Stopwatch;
 use crate::rpc::Presence;
-use crate::{Chain, Error};
+use crate::{Chain, Error, Remedy};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use timecoin_api::Masternode;
@@ -242,13 +242,8 @@ impl Chain {
         let list = Listed::all(self).await?;
         let own = if changes.bonded.is_empty() { None } else { self.client().own_validator().await };
         let Some(halt) = Forecast::after(&list, &changes, own).halt() else { return Ok(()) };
-        let advice = if changes.withdrawn.is_empty() {
-            "Bond less, or start the key's node and repeat this command with that node's --rpc and --cookie"
-        } else {
-            "Repeat this command when they run or their weight has faded, or first let a new key gain weight (KEYS.md); \
-             --force withdraws anyway"
-        };
-        Err(Error::input(format!("{halt}. Nothing was sent. {advice}")))
+        let remedy = if changes.withdrawn.is_empty() { Remedy::BondLess } else { Remedy::WithdrawLater };
+        Err(Error::usage(format!("{halt}. Nothing was sent"), remedy))
     }
 }
 

@@ -256,7 +256,7 @@ impl FromStr for Draft {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let damaged = || Error::input("this is not a payment file of --unsigned, or it is damaged");
+        let damaged = || Error::input("this is not a payment file, or it is damaged");
         let Stored { draft, network, genesis, description, transactions, remarks } =
             serde_json::from_str(text).map_err(|_| damaged())?;
         let newest = if HAS_GROUPS { VERSION_GROUPS } else { VERSION };
@@ -275,7 +275,7 @@ impl FromStr for Draft {
         let description = description.map(|text| from_hex::<Genesis>(&text).ok_or_else(damaged)).transpose()?;
         if description.as_ref().is_some_and(|described| described.hash() != genesis || described.network != network) {
             return Err(Error::input(
-                "the payment file names another network than it is for, so it was altered; draft it again with --unsigned",
+                "the payment file names another network than it is for, so it was altered; draft it again",
             ));
         }
         let mut draft = Self { network, genesis, description, transactions, remarks, may_halt: false };

@@ -4,12 +4,12 @@
 
 use crate::keys::Coin;
 use serde::Deserialize;
-use timecoin_protocol::address::Owner;
-use timecoin_protocol::transaction::{Input, OutPoint};
 use timecoin_api::{Gap, LockKind, Position, StatusName};
 use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};
+use timecoin_protocol::transaction::{Input, OutPoint};
 use timecoin_protocol::validator::Height;
 
 /// A part of [`timecoin_api::ChainInfo`].

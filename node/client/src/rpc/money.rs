@@ -1,6 +1,6 @@
 //! Calls about the money of addresses, and about fees.
 
-use super::{Client, Each, Unspent, RpcFailure, View};
+use super::{Client, Each, RpcFailure, Unspent, View};
 use serde::Serialize;
 use serde_json::json;
 use timecoin_api::{BalanceSum, PoolInfo};

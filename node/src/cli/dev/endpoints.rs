@@ -83,7 +83,8 @@ impl Account {
     /// Returns the funded addresses of the network with this recovery phrase.
     #[must_use]
     pub fn funded(phrase: &Phrase) -> Vec<Self> {
-        let account = |key| Self { address: dev_address(key), private_key: hex::encode(key.seed()), genesis_amount: FUNDS };
+        let account =
+            |key| Self { address: dev_address(key), private_key: hex::encode(key.seed()), genesis_amount: FUNDS };
         funded_keys(phrase).iter().map(account).collect()
     }
 

@@ -1,5 +1,6 @@
 //! Rate limits: one payment per interval for each address and each IP address.
 
+use crate::clock::span_text;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -38,10 +39,10 @@ impl Claimant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The TimeCoin address was paid in this interval.
-    #[error("this address was paid already; it can ask again in {}", span_text(.0.as_secs().saturating_add(1).saturating_mul(1_000)))]
+    #[error("this address was paid already; it can ask again in about {}", span_text(.0.as_millis() as u64))]
     Address(Duration),
     /// The IP address was paid in this interval.
-    #[error("a request from your IP address was paid already; ask again in {}", span_text(.0.as_secs().saturating_add(1).saturating_mul(1_000)))]
+    #[error("a request from your IP address was paid already; ask again in about {}", span_text(.0.as_millis() as u64))]
     Line(Duration),
     /// Too many claims are remembered.
     #[error("too many payments were made recently; try again later")]

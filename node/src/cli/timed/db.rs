@@ -176,7 +176,8 @@ fn verify(arguments: &Verify, output: Output) -> Result<Exit, Failure> {
     let exit = faults.first().map_or(Exit::Ok, StoreError::exit);
     let texts = texts(&faults);
     let (of_blocks, others) = faults.into_iter().partition::<Vec<_>, _>(StoreError::is_of_blocks);
-    let can_repair_blocks = of_blocks.iter().any(StoreError::needs_repair) && !others.iter().any(StoreError::forbids_repair);
+    let can_repair_blocks =
+        of_blocks.iter().any(StoreError::needs_repair) && !others.iter().any(StoreError::forbids_repair);
     let (remedies, _) = maintenance.remedies(others);
     let value = json!({"event": if texts.is_empty() { "sound" } else { "damaged" }, "sound": sound, "faults": texts});
     output.result(&value, || {

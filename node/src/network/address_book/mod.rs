@@ -18,9 +18,9 @@ use crate::bounds::{KNOWN_PEERS_MAX, REDIALS_MAX};
 use backoff::PeerBackoff;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
-use timecoin_api::BootstrapPeer;
 use std::collections::HashMap;
 use std::time::Instant;
+use timecoin_api::BootstrapPeer;
 
 /// Maximum number of addresses that the operator can add to a running node. Further ones are refused.
 pub(super) const ADDED_ADDRESSES_MAX: usize = 64;

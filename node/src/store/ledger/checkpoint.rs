@@ -65,11 +65,7 @@ pub(crate) fn has_closed_epoch(state: &ChainState) -> bool {
 }
 
 /// Resets the ledger to genesis, whose state is `state`, with the layout of `version`.
-pub fn write_genesis(
-    database: &Database,
-    genesis: &Genesis,
-    state: &ChainState,
-) -> Result<(), redb::Error> {
+pub fn write_genesis(database: &Database, genesis: &Genesis, state: &ChainState) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     let earlier: Vec<_> = transaction.list_tables()?.collect();
     for table in earlier {

@@ -1,6 +1,6 @@
 //! The wait of a validator that may have been restored together with its quorum (`SPEC.md` D-18).
 //!
-//! Such a quorum confirms its own old state. No file can tell then, but any follower holds later blocks with our
+//! A quorum that was restored as a whole confirms its own old state. No file can tell then, but any follower holds later blocks with our
 //! signature. So a validator *listens* after its start, like Lighthouse's doppelganger protection, unless it has
 //! evidence that it need not: its machine has just seen it sign, or the others decide blocks without it. A date is never
 //! evidence, since a restored machine may have that of its image.

@@ -261,10 +261,10 @@ impl Watcher {
         // A wallet's first address may hold only what the wallet has swept there itself.
         let receiving = owners.get(usize::from(self.is_wallet)..).unwrap_or_default();
         if first > 1 && (has_run || !receiving.is_empty() && chain.had_money(receiving, first).await?) {
-            return Err(Error::Limit(format!(
-                "the watcher has no progress, and would miss the payments below block {first}, which the node lacks; \
-                 add an archive node, or skip them with `--from {first}`"
-            )));
+            let fact = format!(
+                "the watcher has no progress, and would miss the payments below block {first}, which the node lacks"
+            );
+            return Err(Error::usage(fact, Remedy::SkipBlocksBelow(first)));
         }
         Ok(first)
     }

@@ -7,7 +7,7 @@
 use super::ids::is_paid_id;
 use super::{Journal, MOVED};
 use crate::payments::payroll::inherit_lists;
-use crate::{Chain, Error};
+use crate::{Chain, Error, Remedy};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use timecoin_protocol::address::Owner;
@@ -89,11 +89,8 @@ impl Journal {
     pub(crate) async fn inherit(&self, state: &Path, chain: &Chain) -> Result<Inheritance, Error> {
         let strangers = self.strangers_in(state).await?;
         if strangers.is_empty() {
-            return Err(Error::input(format!(
-                "{} holds no payments of another wallet; name its KEYSTORE.state, or DIR/ADDRESS if it used \
-                 --state-dir DIR",
-                state.display()
-            )));
+            let fact = format!("{} holds no payments of another wallet", state.display());
+            return Err(Error::usage(fact, Remedy::NameState));
         }
         let mut inheritance = Inheritance::default();
         for stranger in &strangers {

@@ -1,8 +1,8 @@
 //! A wallet's keys: the public ones, and the secrets or the signer behind them.
 
-use crate::Error;
 use crate::host::Task;
 use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, Phrase};
+use crate::{Error, Remedy};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -168,9 +168,7 @@ impl Keyring {
             }
         }
         if let Some(shortfall) = draft.shortfall() {
-            return Err(Error::input(format!(
-                "the group's payment has {shortfall}; write it into a file with --unsigned FILE"
-            )));
+            return Err(Error::usage(format!("the group's payment has {shortfall}"), Remedy::SignElsewhere));
         }
         match draft.missing().first() {
             None => Ok(()),

@@ -10,7 +10,7 @@ use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit};
 use crate::payments::journal::{Open, Record, Stage};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Error, Order, Paid};
+use crate::{Error, Order, Paid, Remedy};
 use futures::future::{Either, select};
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
@@ -64,7 +64,11 @@ impl Wallet {
     ) -> Result<Paid, PayFailure> {
         self.ensure_can_sign()?;
         if order.cosigner().is_some() && order.validator.is_none() && self.keys.signer.is_none() {
-            return Err(Error::input("the validator must sign its bond; give its key, or use --unsigned FILE").into());
+            return Err(Error::usage(
+                "the validator must sign its bond, and its key is not given",
+                Remedy::SignElsewhere,
+            )
+            .into());
         }
         let (error, unsigned) = match Box::pin(self.start(order)).await {
             Ok(mut run) => match Box::pin(self.pay_after_merging(&mut run, observer)).await {
@@ -104,9 +108,11 @@ impl Wallet {
     }
 
     pub(crate) fn ensure_can_sign(&self) -> Result<(), Error> {
-        let advice =
-            "a watch-only wallet cannot sign; name a --signer, or write the payment into a file with --unsigned FILE";
-        if self.keys.can_sign() { Ok(()) } else { Err(Error::input(advice)) }
+        if self.keys.can_sign() {
+            Ok(())
+        } else {
+            Err(Error::usage("a watch-only wallet cannot sign", Remedy::SignElsewhere))
+        }
     }
 
     pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {

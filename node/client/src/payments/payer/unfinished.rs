@@ -7,7 +7,7 @@ use crate::chain::sending::{CANCEL_MEMO, Settled, defeats, rejected};
 use crate::keys::{BuildError, Draft, check_fee, fee_limit, unsigned};
 use crate::payments::journal::{Record, Stage};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Chain, Error, Paid};
+use crate::{Chain, Error, Paid, Remedy};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -96,16 +96,13 @@ impl Chain {
             return Err(Error::input(format!("the payment is for the network {wanted}, and the node is on {genesis}")));
         }
         if let Some(shortfall) = draft.shortfall() {
-            return Err(Error::input(format!(
-                "the group's payment has {shortfall}; another member must add one with `time-cli sign`"
-            )));
+            return Err(Error::usage(format!("the group's payment has {shortfall}"), Remedy::AskMember));
         }
         match draft.missing().first() {
             None => Ok(draft.transactions()),
-            Some(key) => Err(Error::input(format!(
-                "the payment lacks the signature of the key {key}; add it with `time-cli sign` where that key is, with \
-                 --validator-key if it is a validator's"
-            ))),
+            Some(key) => {
+                Err(Error::usage(format!("the payment lacks the signature of the key {key}"), Remedy::AddSignature))
+            }
         }
     }
 
@@ -241,10 +238,10 @@ impl Wallet {
                     return Err(Error::input(format!("another process is paying {txid}; stop that first")));
                 }
                 Some(record) if record.is_foreign && record.paid().is_none() => {
-                    return Err(Error::input(format!(
-                        "{txid} is of the wallet's earlier network. It was paid if carried.json or the old chain has \
-                         it; if not, give it up with --forget"
-                    )));
+                    let fact = format!(
+                        "{txid} is of the wallet's earlier network. It was paid if carried.json or the old chain has it"
+                    );
+                    return Err(Error::usage(fact, Remedy::Forget));
                 }
                 Some(record) => (Some(record.live().to_vec()), record.paid()),
                 None => (None, None),
