@@ -23,11 +23,6 @@ pub fn read(file: &Path) -> Result<Endpoints, Misuse> {
     Ok(endpoints)
 }
 
-/// Returns the WebSocket addresses of the nodes, in order.
-pub(crate) fn sockets(endpoints: &Endpoints) -> impl Iterator<Item = &str> {
-    endpoints.nodes.iter().filter_map(|node| node.ws.as_deref())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -53,7 +53,7 @@ impl Fleet {
     pub async fn new(cluster: Cluster, options: &ClusterOptions) -> Result<Self, Failure> {
         let (processes, endpoints) = cluster.into_nodes();
         let doors: Doors = Arc::new(processes.iter().map(|_| watch::Sender::new(None)).collect());
-        for (door, socket) in doors.iter().zip(crate::endpoints::sockets(endpoints)) {
+        for (door, socket) in doors.iter().zip(endpoints.sockets()) {
             door.send_replace(Some(Arc::new(NodeClient::connect(socket).await?)));
         }
         let addresses = Arc::new(Mutex::new(endpoints.nodes.into_iter().map(|node| node.addresses).collect()));

@@ -102,7 +102,7 @@ impl Cluster {
     async fn ready(&mut self) -> Result<(), Failure> {
         let deadline = Instant::now() + READY_TIMEOUT;
         let others = self.nodes.len().saturating_sub(1);
-        let sockets: Vec<String> = self.crate::endpoints::sockets(endpoints).map(str::to_owned).collect();
+        let sockets: Vec<String> = self.endpoints.sockets().map(str::to_owned).collect();
         for (at, socket) in sockets.iter().enumerate() {
             let client = NodeClient::connect(socket).await?;
             while let Some(missing) = missing(&client, others).await? {

@@ -176,7 +176,7 @@ impl Readers {
     pub(super) async fn start(group: Group, endpoints: &Endpoints, count: usize, seed: u64) -> Result<Self, CallError> {
         let group = Arc::new(group);
         let mut readers = Self::default();
-        let sockets: Vec<(usize, &str)> = crate::endpoints::sockets(endpoints).enumerate().collect();
+        let sockets: Vec<(usize, &str)> = endpoints.sockets().enumerate().collect();
         for ((node, url), number) in sockets.into_iter().cycle().take(count).zip(0..) {
             let client = Arc::new(NodeClient::connect(url).await?);
             let group = Arc::clone(&group);

@@ -4,11 +4,11 @@
 use super::plan::Plan;
 use super::sign::Signed;
 use crate::rpc::{CallError, Standing};
-use timecoin_api::{StatusName};
 use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use timecoin_api::StatusName;
 use timecoin_protocol::hash::Txid;
 
 /// One in this many payments is also watched at a second node.

@@ -1,8 +1,8 @@
 //! The checks after a run, as pure functions of the gathered data.
 
-use crate::rpc::{Standing};
-use timecoin_api::{OutputSet, StatusName};
+use crate::rpc::Standing;
 use std::collections::HashSet;
+use timecoin_api::{OutputSet, StatusName};
 use timecoin_protocol::hash::Txid;
 
 /// Time within which a double spend should be settled, in milliseconds.

@@ -187,7 +187,7 @@ mod tests {
     use crate::load::plan::Shape;
     use crate::load::report::Surroundings;
     use crate::load::sample::Samples;
-    use timecoin_api::{StatusName};
+    use timecoin_api::StatusName;
     use timecoin_protocol::hash::Txid;
 
     const LIMITS: Limits = Limits { p99_ms_max: 1_000.0 };

@@ -5,12 +5,12 @@ use super::check::{Evidence, PairEvidence, PaymentEvidence};
 use super::watch::standing;
 use crate::failure::Failure;
 use crate::rpc::{BlockInfo, NodeClient, PoolInfo, Standing};
-use timecoin_api::{OutputSet};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_api::OutputSet;
 use timecoin_protocol::codec::decode;
 use timecoin_protocol::genesis::Genesis;
 

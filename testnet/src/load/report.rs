@@ -267,7 +267,7 @@ fn process_table(processes: &[ProcessUsage]) -> Table {
 mod tests {
     use super::*;
     use crate::load::board::tests::{board, says};
-    use timecoin_api::{StatusName};
+    use timecoin_api::StatusName;
     use timecoin_protocol::hash::Txid;
 
     fn shape() -> Shape {

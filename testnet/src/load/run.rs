@@ -44,7 +44,7 @@ impl Connections {
     /// # Errors
     /// One does not answer, or belongs to another network.
     pub async fn open(endpoints: &Endpoints) -> Result<Self, Failure> {
-        let connect = async || try_join_all(crate::endpoints::sockets(endpoints).map(NodeClient::connect)).await;
+        let connect = async || try_join_all(endpoints.sockets().map(NodeClient::connect)).await;
         let shared = |clients: Vec<NodeClient>| clients.into_iter().map(Arc::new).collect();
         let connections = Self { calls: shared(connect().await?), news: shared(connect().await?) };
         for client in &connections.calls {

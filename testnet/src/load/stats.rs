@@ -173,8 +173,8 @@ pub fn final_per_second(board: &Board, seconds: u64) -> f64 {
 mod tests {
     use super::*;
     use crate::load::board::tests::{board, says};
-    use crate::rpc::{CallError};
-    use timecoin_api::{StatusName};
+    use crate::rpc::CallError;
+    use timecoin_api::StatusName;
 
     #[test]
     fn quantiles_are_those_of_the_values() {

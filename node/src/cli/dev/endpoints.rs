@@ -129,6 +129,11 @@ impl Endpoints {
         Ok(replace_private(file, &text)?)
     }
 
+    /// Returns the WebSocket addresses of the nodes, in order.
+    pub fn sockets(&self) -> impl Iterator<Item = &str> {
+        self.nodes.iter().filter_map(|node| node.ws.as_deref())
+    }
+
     /// Returns the URL of node 1's JSON-RPC.
     pub fn rpc(&self) -> Result<String, Failure> {
         let first = self.nodes.first().and_then(|node| node.rpc.clone());

@@ -109,7 +109,7 @@ impl Site<'_> {
             violations.push("the node turns no stranger away".to_owned());
         }
         let duration = Duration::from_secs(seconds);
-        let private = self.crate::endpoints::sockets(endpoints).next().unwrap_or_default();
+        let private = self.endpoints.sockets().next().unwrap_or_default();
         let public = format!("ws://{}", self.endpoint.address);
         let ((), operator, wallet) = tokio::join!(
             run.send(None),
