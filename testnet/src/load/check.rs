@@ -176,11 +176,11 @@ fn agreement(evidence: &Evidence) -> Vec<Violation> {
 
 fn supply(evidence: &Evidence) -> Vec<Violation> {
     let checks = evidence.outputs.iter().zip(1..).map(|(outputs, node)| {
-        let minted = u128::from(evidence.reward_units) * u128::from(outputs.height);
+        let minted = u128::from(evidence.reward_units) * u128::from(outputs.height.0);
         // Less if precommits were missing (B-6).
         let most = u128::from(evidence.genesis_units) + minted;
-        let height = outputs.height;
-        let found = outputs.total_amount.saturating_add(outputs.rewards_due);
+        let height = outputs.height.0;
+        let found = outputs.total_amount.0.saturating_add(outputs.rewards_due.0);
         (u128::from(found) > most).then_some(Violation::Supply { node, height, found, most })
     });
     checks.flatten().collect()
@@ -231,6 +231,9 @@ fn pools(pools: &[u64]) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use timecoin_protocol::amount::Amount;
+    use timecoin_protocol::hash::{BlockHash, Hash};
+    use timecoin_protocol::validator::Height;
 
     fn txid(at: u8) -> Txid {
         Txid([at; 32])
@@ -242,12 +245,12 @@ mod tests {
 
     fn outputs() -> OutputSet {
         OutputSet {
-            height: 10,
-            bestblock: "b".into(),
-            utxo_set: "u".into(),
+            height: Height(10),
+            bestblock: BlockHash([1; 32]),
+            utxo_set: Hash([2; 32]),
             txouts: 4,
-            total_amount: 1_000 + 7 * 100,
-            rewards_due: 3 * 100,
+            total_amount: Amount(1_000 + 7 * 100),
+            rewards_due: Amount(3 * 100),
         }
     }
 
@@ -297,7 +300,7 @@ mod tests {
     fn nodes_with_different_blocks_or_outputs_are_found() {
         let mut evidence = good();
         evidence.headers[1].0 = "other".into();
-        evidence.outputs[1].utxo_set = "other".into();
+        evidence.outputs[1].utxo_set = Hash([3; 32]);
         assert!(matches!(judge(&evidence)[..], [Violation::Fork(_), Violation::Outputs(_)]));
     }
 
@@ -305,7 +308,10 @@ mod tests {
     fn one_unit_too_many_is_found() {
         let with = |units: u64| {
             let mut evidence = good();
-            evidence.outputs.iter_mut().for_each(|outputs| outputs.total_amount = units - outputs.rewards_due);
+            evidence
+                .outputs
+                .iter_mut()
+                .for_each(|outputs| outputs.total_amount = Amount(units - outputs.rewards_due.0));
             judge(&evidence)
         };
         assert_eq!(with(1_999), []);

@@ -41,7 +41,7 @@ pub struct Findings {
 pub async fn gather(clients: &[Arc<NodeClient>], board: &Board, first_height: u64) -> Result<Findings, Failure> {
     let genesis = genesis(clients).await?;
     let outputs = same_height(clients).await?;
-    let height = outputs.iter().map(|outputs| outputs.height).min().unwrap_or_default();
+    let height = outputs.iter().map(|outputs| outputs.height.0).min().unwrap_or_default();
     let headers = try_join_all(clients.iter().map(|client| block(client, height))).await?;
     let chain = chain(clients, first_height, height).await?;
     let pools = clients.iter().map(|client| client.call::<PoolInfo>("getmempoolinfo", json!([])));

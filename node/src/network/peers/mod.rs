@@ -354,10 +354,11 @@ impl PeerManager {
                     self.book.note_gossip(&id, false);
                 }
                 self.actions.push_back(Action::Disconnect(id));
-            } else if !peer.is_member() && !peer.is_younger_than(IDENTIFY_TIMEOUT_MS, now) {
-                if !self.config.keeps_other_peers {
-                    self.actions.push_back(Action::Disconnect(id));
-                }
+            } else if !peer.is_member()
+                && !peer.is_younger_than(IDENTIFY_TIMEOUT_MS, now)
+                && !self.config.keeps_other_peers
+            {
+                self.actions.push_back(Action::Disconnect(id));
             }
             if peer.is_path() && peer.is_routed && peer.role != Role::Validator {
                 self.book.note_working(&id, now);

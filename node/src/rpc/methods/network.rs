@@ -6,7 +6,7 @@ use crate::network::{PeerInfo, Position};
 use crate::query::{RpcError, code};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args, required};
-use timecoin_api::{BootstrapPeer, NetworkInfo, Peer};
+use timecoin_api::{NetworkInfo, Peer};
 
 methods![
     Method {

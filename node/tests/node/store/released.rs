@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Maintenance, Store, StoreFile, Trust, import_snapshot};
+use timecoin_node::store::{HistoryAt, Maintenance, Store, Trust, import_snapshot};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Config, Engine, Tuning};

@@ -28,7 +28,7 @@ mod view;
 
 pub use view::{Order, View};
 
-use crate::store::database::schema::{LEDGER_VERSION, raise_version};
+use crate::store::database::schema::{LEDGER_VERSION, META, raise_version};
 use crate::store::database::{STEP_ROWS, SteppedWrite};
 use redb::{ReadableTable, ReadableTableMetadata, Table, TableDefinition, TableHandle, Value, WriteTransaction};
 use std::cmp::Ordering;
