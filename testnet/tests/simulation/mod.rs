@@ -5,6 +5,7 @@ mod strangers;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_harness::heavy;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_testnet::sim::seeds::run_each;
 use timecoin_testnet::sim::{
     self, Accidents, DiskFaults, Fault, Invariant, NetworkFaults, Report, Scenario, SetFigures, Violation,
@@ -439,4 +440,13 @@ fn payments_that_no_pool_has_room_for_are_settled_on_slow_links_in_the_shortest_
     };
     let outcome = run_each(0..4, 2, |seed| run_with(&scenario(seed), &accidents), |_| {});
     assert!(outcome.violations.is_empty() && outcome.report.by_block > 0, "{outcome:#?}");
+}
+
+/// Regression test: a validator without its history lost its data twice. The simulator kept the second, empty directory
+/// for the remedy, and so lost the only honest copy of block 1.
+#[test]
+fn the_data_that_comes_back_has_the_last_block_d_16() {
+    let mut accidents = Accidents::from_seed(2_939);
+    accidents.rules_max = RuleSet::new(4);
+    sim::run(&Scenario::from_seed(2_939), &accidents, None).unwrap();
 }

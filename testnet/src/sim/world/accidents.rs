@@ -132,7 +132,9 @@ impl World {
 
     pub(super) fn lose_data(&mut self, index: usize) {
         self.checks.report.fault(Fault::OldImage);
-        let is_whole = self.nodes[index].awaited_tip().is_none();
+        // Without its history, a node cannot tell that the data which it has lost before had more blocks.
+        let has_better_copy = self.nodes[index].real_history.is_some() && self.nodes[index].unmounted_data.is_some();
+        let is_whole = self.nodes[index].awaited_tip().is_none() && !has_better_copy;
         self.crash(index, Loss::Nothing);
         self.checks.set_back(index);
         let node = &mut self.nodes[index];
