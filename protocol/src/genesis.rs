@@ -1,15 +1,22 @@
-//! The genesis description, which defines a network and identifies it by hash (`SPEC.md` G-1…G-3).
+//! The genesis description, which defines a network and identifies it by hash (`SPEC.md` G-1…G-4).
 
-use crate::address::NetworkKind;
+use crate::address::{NetworkKind, Owner};
 use crate::amount::Amount;
 use crate::bounds::{BOND_UNITS_MIN, DUST_UNITS, EPOCH_BLOCKS_MIN, UNBONDING_EPOCHS_MIN};
 use crate::codec::{Decode, Encode};
 use crate::hash::{Domain, GenesisHash, Txid, hash_of};
 use crate::keys::PublicKey;
+use crate::rules::RuleSet;
 use crate::transaction::{Lock, OutPoint, Output, Utxo};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
+
+/// Start of the owner of the output that names the first rule set (G-4). The set's number follows.
+const RULES_MARK: [u8; 16] = *b"timecoin 1 rules";
 
 /// Rules that each network chooses at genesis.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode, serde::Serialize, serde::Deserialize)]
@@ -26,7 +33,7 @@ pub struct Params {
 }
 
 /// Everything that defines a network.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Genesis {
     /// Human-readable name.
@@ -35,11 +42,74 @@ pub struct Genesis {
     pub network: NetworkKind,
     /// Start time of the network, in milliseconds since 1970 UTC.
     pub time_ms: u64,
+    /// The rule set of the first epoch.
+    #[serde(default, skip_serializing_if = "FirstRules::is_unnamed")]
+    pub rules: FirstRules,
     /// Fixed rules.
     pub params: Params,
     /// Initial outputs, including the bonds of the first validators.
     pub outputs: Vec<Output>,
 }
+
+/// The number of the rule set with which a network begins (G-4). Wallets also work with one that they do not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(transparent)]
+pub struct FirstRules(pub u32);
+
+impl Default for FirstRules {
+    fn default() -> Self {
+        RuleSet::FIRST.into()
+    }
+}
+
+impl From<RuleSet> for FirstRules {
+    fn from(set: RuleSet) -> Self {
+        Self(set.number())
+    }
+}
+
+impl FirstRules {
+    /// Returns whether this is set 1, which a description does not name.
+    #[must_use]
+    pub const fn is_unnamed(&self) -> bool {
+        self.0 == RuleSet::FIRST.number()
+    }
+
+    /// Returns the output that stands for the set in the encoding, which is frozen (U-2). It holds nothing, so a node
+    /// that does not know it refuses the network as invalid (G-3), instead of running it under set 1.
+    fn mark(self) -> Option<Output> {
+        let mut owner = Owner([0; 20]);
+        let (start, number) = owner.0.split_at_mut(RULES_MARK.len());
+        start.copy_from_slice(&RULES_MARK);
+        number.copy_from_slice(&self.0.to_le_bytes());
+        (!self.is_unnamed()).then_some(Output { amount: Amount::ZERO, lock: Lock::Address(owner) })
+    }
+
+    fn marked_by(output: &Output) -> Option<Self> {
+        let rules = Self(u32::from_le_bytes(*output.lock.owner().0.last_chunk()?));
+        (rules.mark() == Some(*output)).then_some(rules)
+    }
+}
+
+impl Encode for Genesis {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let mark = self.rules.mark();
+        let count = self.outputs.len() + usize::from(mark.is_some());
+        (&self.name, self.network, self.time_ms, &self.params, count).encode(encoder)?;
+        self.outputs.iter().chain(&mark).try_for_each(|output| output.encode(encoder))
+    }
+}
+
+impl<C> Decode<C> for Genesis {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (name, network, time_ms, params, mut outputs): (_, _, _, _, Vec<Output>) = Decode::decode(decoder)?;
+        let rules = outputs.last().and_then(FirstRules::marked_by);
+        outputs.pop_if(|_| rules.is_some());
+        Ok(Self { name, network, time_ms, rules: rules.unwrap_or_default(), params, outputs })
+    }
+}
+
+bincode::impl_borrow_decode!(Genesis);
 
 /// An error in a genesis description (G-3). Output indices start at 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,6 +139,9 @@ pub enum GenesisError {
         /// Index of the output.
         output: usize,
     },
+    /// This program does not know the first rule set.
+    #[error("the network begins with rule set {0}, and this program knows the sets 1 to {newest}; install a newer one", newest = RuleSet::NEWEST)]
+    UnknownRules(u32),
     /// The epochs are too short.
     #[error("epochs of {0} blocks; at least {EPOCH_BLOCKS_MIN} are needed")]
     EpochTooShort(u64),
@@ -121,11 +194,20 @@ impl Genesis {
         })
     }
 
+    /// Returns the rule set of the first epoch (G-4).
+    ///
+    /// # Errors
+    /// This program does not know it.
+    pub fn first_rules(&self) -> Result<RuleSet, GenesisError> {
+        RuleSet::new(self.rules.0).ok_or(GenesisError::UnknownRules(self.rules.0))
+    }
+
     /// Validates the description (G-3) and returns the sum of all outputs.
     ///
     /// # Errors
     /// [`GenesisError`] describes the first problem.
     pub fn check(&self) -> Result<Amount, GenesisError> {
+        self.first_rules()?;
         if self.params.epoch_blocks < EPOCH_BLOCKS_MIN {
             return Err(GenesisError::EpochTooShort(self.params.epoch_blocks));
         }

@@ -104,6 +104,10 @@ mutations! {
     WeightAboveBond,
     /// E-6: if no bonded key has weight, the seats alone are the set.
     SeatsAloneVote,
+    /// An id coin stays unspent after its block (L-14).
+    UsedIdUnspent,
+    /// An id coin needs no signature of its owner (L-14).
+    IdWithoutOwner,
 }
 
 #[cfg(all(feature = "mutations", not(debug_assertions)))]

@@ -9,7 +9,7 @@ use crate::bounds;
 use crate::codec::{Encode, append, encode};
 use crate::genesis::{Genesis, Params};
 use crate::group;
-use crate::transaction::{Transaction, TransactionBody};
+use crate::transaction::{ID_INDEX, ID_TAG_BYTES, Transaction, TransactionBody};
 use crate::validator::Height;
 use alloc::vec::Vec;
 use core::fmt;
@@ -67,14 +67,16 @@ const PRESENCE_CONSTANTS: (u64, u64, usize, usize) =
     (bounds::WEIGHT_STEPS_MIN, bounds::UNBONDING_EPOCHS_PER_WEIGHT_STEP, bounds::SEATS, bounds::SEATS_FOR_NEW_BONDS);
 
 impl RuleSet {
-    /// The rules of every network's first epoch.
+    /// The first rules, with which a network begins unless its genesis names others.
     pub const FIRST: Self = Self(1);
     /// The latest rules that this program knows.
-    pub const NEWEST: Self = Self(4);
+    pub const NEWEST: Self = Self(5);
     /// The first rules under which voting weight follows presence (V-6).
     pub const PRESENCE: Self = Self(3);
     /// The first rules under which a group of keys can spend (L-13).
     pub const GROUPS: Self = Self(4);
+    /// The first rules under which id coins can be spent (L-14).
+    pub const IDS: Self = Self(5);
 
     /// Returns the set with this number, if this program knows it.
     #[must_use]
@@ -111,8 +113,8 @@ impl RuleSet {
             (2 | 3, NetworkKind::Testnet) => 1_799_668_800_000, // 2027-01-11 12:00
             (2, NetworkKind::Mainnet) => 1_801_483_200_000,     // 2027-02-01 12:00
             (3, NetworkKind::Mainnet) => 1_803_902_400_000,     // 2027-03-01 12:00
-            (4, NetworkKind::Testnet) => 1_800_273_600_000,     // 2027-01-18 12:00
-            (4, NetworkKind::Mainnet) => 1_806_580_800_000,     // 2027-04-01 12:00
+            (4 | 5, NetworkKind::Testnet) => 1_800_273_600_000, // 2027-01-18 12:00
+            (4 | 5, NetworkKind::Mainnet) => 1_806_580_800_000, // 2027-04-01 12:00
             // A new set must get dates of its own; a test fails until it has them.
             _ => u64::MAX,
         }
@@ -191,6 +193,9 @@ impl Rules {
         }
         if self.set >= RuleSet::GROUPS {
             append(&(group::MARKER, group::MEMBERS_MAX), &mut bytes);
+        }
+        if self.set >= RuleSet::IDS {
+            append(&(ID_INDEX, ID_TAG_BYTES), &mut bytes);
         }
         let [a, b, c, d, e, f, g, h, ..] = blake3::derive_key("timecoin 1 rules", &bytes);
         u64::from_be_bytes([a, b, c, d, e, f, g, h])

@@ -11,7 +11,12 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
 
-/// A reference to a transaction output.
+/// The index that makes an outpoint an id coin (L-14). No transaction has so many outputs.
+pub const ID_INDEX: u32 = u32::MAX - 1;
+/// Length of the tag that tells one owner's id coins apart, in bytes.
+pub const ID_TAG_BYTES: usize = 12;
+
+/// A reference to a transaction output, or to an [id coin](Self::id).
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, serde::Serialize, serde::Deserialize,
 )]
@@ -20,6 +25,32 @@ pub struct OutPoint {
     pub txid: Txid,
     /// Position among its outputs, from 0.
     pub index: u32,
+}
+
+impl OutPoint {
+    /// Returns an id coin (L-14): a coin of no value that `owner` has from the start, and can spend once like any other.
+    /// Of all payments that spend it, at most one becomes final, so it is an idempotency key that the network enforces.
+    #[must_use]
+    pub fn id(tag: [u8; ID_TAG_BYTES], owner: &Owner) -> Self {
+        let mut txid = Txid([0; 32]);
+        let (start, end) = txid.0.split_at_mut(ID_TAG_BYTES);
+        start.copy_from_slice(&tag);
+        end.copy_from_slice(&owner.0);
+        Self { txid, index: ID_INDEX }
+    }
+
+    /// Returns whether this is an id coin, whose `txid` names no transaction.
+    #[must_use]
+    pub const fn is_id(&self) -> bool {
+        self.index == ID_INDEX
+    }
+
+    /// Returns the output that this stands for, if it is an id coin.
+    #[must_use]
+    pub fn id_output(&self) -> Option<Output> {
+        let owner = Owner(*self.txid.0.last_chunk()?);
+        self.is_id().then_some(Output { amount: Amount::ZERO, lock: Lock::Address(owner) })
+    }
 }
 
 impl fmt::Display for OutPoint {
@@ -127,6 +158,11 @@ impl TransactionBody {
         self.inputs.iter().map(|input| &input.outpoint)
     }
 
+    /// Returns the transactions whose outputs it spends, once for each output.
+    pub fn parents(&self) -> impl Iterator<Item = Txid> + Clone {
+        self.outpoints().filter(|outpoint| !outpoint.is_id()).map(|outpoint| outpoint.txid)
+    }
+
     /// Returns the sum of the amounts that the inputs state, or `None` on overflow.
     #[must_use]
     pub fn input_sum(&self) -> Option<Amount> {
@@ -139,10 +175,12 @@ impl TransactionBody {
         Amount::checked_sum(self.outputs.iter().map(|output| output.amount))
     }
 
-    /// Returns the number of outputs in excess of the inputs, by which the UTXO set grows (L-5).
+    /// Returns the number of entries by which the UTXO set grows (L-5). An id coin adds one, and removes none.
     #[must_use]
-    pub const fn new_outputs(&self) -> usize {
-        self.outputs.len().saturating_sub(self.inputs.len())
+    pub fn new_outputs(&self) -> usize {
+        let removed = self.parents().count();
+        let ids = self.inputs.len() - removed;
+        (self.outputs.len() + ids).saturating_sub(removed)
     }
 
     /// Returns the fee: inputs minus outputs (L-5). `None` if a sum overflows or the outputs hold

@@ -26,6 +26,7 @@ pub fn options(nodes: usize, directory: &Path, epoch_blocks: u64, setting: Optio
         program: timed().to_owned(),
         block_time_ms: 300,
         epoch_blocks,
+        rules: None,
         log_level: "info".into(),
         settings: Vec::from_iter(setting.map(str::to_owned)),
     }

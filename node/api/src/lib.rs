@@ -21,6 +21,7 @@ macro_rules! results {
 mod address;
 mod chain;
 mod discover;
+mod ids;
 mod network;
 mod notification;
 mod operator;
@@ -34,6 +35,7 @@ mod validator;
 pub use address::*;
 pub use chain::*;
 pub use discover::*;
+pub use ids::*;
 pub use network::*;
 pub use notification::*;
 pub use operator::*;

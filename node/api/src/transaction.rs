@@ -53,12 +53,15 @@ results! {
 
     /// An input of a payment.
     pub struct Input {
-        /// The transaction that created the spent output.
+        /// The transaction that created the spent output, or else the id coin.
         pub txid: Txid,
         /// Position of that output, from 0.
         pub vout: u32,
         /// The amount that the input states.
         pub amount: Amount,
+        /// Present, and true, for an id coin. It holds no money, and no transaction has made it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub id: Option<bool>,
         /// Owner of the spent output. Only in `gettransaction`, and only if this node has the output.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub address: Option<String>,

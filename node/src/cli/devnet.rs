@@ -21,6 +21,7 @@ use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::UNBONDING_EPOCHS_MIN;
 use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, Output};
 
 /// Initial balance of each funded address.
@@ -119,6 +120,11 @@ impl NodeKeys {
     }
 }
 
+/// Returns the parser of `--rules`.
+pub fn known_rules() -> clap::builder::RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=i64::from(RuleSet::NEWEST.number()))
+}
+
 /// The keys and genesis of a new network.
 #[derive(Clone, Debug)]
 pub struct Devnet {
@@ -148,6 +154,7 @@ impl Devnet {
             name: name.to_owned(),
             network: NetworkKind::Devnet,
             time_ms: date().millis(),
+            rules: RuleSet::NEWEST.into(),
             params: Params {
                 block_interval_ms,
                 block_reward_units: REWARD.units(),
@@ -198,12 +205,14 @@ impl Devnet {
         validators: Option<u8>,
         block_time_ms: Option<u64>,
         epoch_blocks: Option<u64>,
+        rules: Option<u32>,
     ) -> Result<(), Misuse> {
         let nodes = u64::try_from(self.nodes.len()).unwrap_or(u64::MAX);
         let fixed = [
             ("--validators", validators.map(u64::from), nodes),
             ("--block-time", block_time_ms, self.genesis.params.block_interval_ms),
             ("--epoch-blocks", epoch_blocks, self.genesis.params.epoch_blocks),
+            ("--rules", rules.map(u64::from), self.genesis.rules.0.into()),
         ];
         for (flag, wanted, found) in fixed {
             if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {

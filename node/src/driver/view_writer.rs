@@ -291,7 +291,7 @@ impl ViewWriter {
 
     fn undecided_parent(&self, txid: &Txid) -> Option<Txid> {
         let (transaction, _) = self.pooled(txid)?;
-        transaction.body.outpoints().map(|input| input.txid).find(|parent| self.is_undecided(parent))
+        transaction.body.parents().find(|parent| self.is_undecided(parent))
     }
 
     /// Returns whether a payment is in the pool, and not shown as final.

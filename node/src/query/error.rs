@@ -9,6 +9,9 @@ use timecoin_protocol::codec::DecodeError;
 use timecoin_protocol::engine::{Refusal, RejectReason};
 use timecoin_protocol::ledger::TransactionError;
 
+/// The advice for a payment whose id coin is spent. Other inputs would pay a second time.
+const ID_USED_HINT: &str = "do not pay again without this id: `getids` names the transaction that has used it";
+
 /// Error codes, with Bitcoin's meanings where Bitcoin has them.
 pub mod code {
     /// Anything that has no code of its own.
@@ -188,7 +191,7 @@ impl RpcError {
                     "nothing was paid; the wallet was given a wrong input amount: ask another \
                      node for the outputs",
                 ),
-                Refusal::Invalid(TransactionError::GroupNotAllowed(_)) => plain(
+                Refusal::Invalid(TransactionError::GroupNotAllowed(_) | TransactionError::IdNotAllowed { .. }) => plain(
                     code::VERIFY_REJECTED,
                     "nothing was paid yet; if `getblockchaininfo` shows earlier `rules`, send it again once they have changed",
                 ),
@@ -212,8 +215,10 @@ impl RpcError {
                      that this node does not have",
                 )
                 .with("outpoint", outpoint.to_string()),
+                Refusal::IdUsed(outpoint) => plain(code::VERIFY_REJECTED, ID_USED_HINT).with("outpoint", outpoint.to_string()),
                 Refusal::SpentByFinal { outpoint, by } => {
-                    plain(code::VERIFY_REJECTED, "a final transaction spent this input; build a transaction with other inputs")
+                    let hint = "a final transaction spent this input; build a transaction with other inputs";
+                    plain(code::VERIFY_REJECTED, if outpoint.is_id() { ID_USED_HINT } else { hint })
                         .with("outpoint", outpoint.to_string())
                         .with("conflict", by.to_string())
                 }
@@ -245,7 +250,8 @@ pub fn submit_reason(error: &SubmitError) -> String {
         SubmitError::Refused(refusal) => match refusal {
             Refusal::Invalid(error) => return rule_slug(error),
             Refusal::MissingInput(_) => "missing-input",
-            Refusal::SpentByFinal { .. } => "spent-by-final",
+            Refusal::SpentByFinal { outpoint, .. } if !outpoint.is_id() => "spent-by-final",
+            Refusal::SpentByFinal { .. } | Refusal::IdUsed(_) => "id-used",
             Refusal::TooManyConflicts(_) => "too-many-conflicts",
             Refusal::ChainTooLong { .. } => "chain-too-long",
             Refusal::PoolFull { .. } => "pool-full",

@@ -107,7 +107,7 @@ impl<'a> Contests<'a> {
         let pool = self.pool;
         let mut open = Vec::from_iter(self.verdict(entry).is_none().then_some(entry));
         while let Some(&child) = open.last() {
-            let parents = || child.transaction.body.outpoints().filter_map(|input| pool.get(&input.txid));
+            let parents = || child.transaction.body.parents().filter_map(|parent| pool.get(&parent));
             let depth = open.len();
             open.extend(parents().filter(|parent| self.verdict(parent).is_none()));
             if open.len() == depth {
@@ -132,7 +132,7 @@ impl<'a> Contests<'a> {
     fn has_counting_rival(&self, parent: &PoolEntry) -> bool {
         let claims = self.claims.get_or_init(|| {
             let inputs = |entry: &'a PoolEntry| entry.transaction.body.outpoints();
-            let parents: HashSet<Txid> = self.pool.iter().flat_map(inputs).map(|input| input.txid).collect();
+            let parents: HashSet<Txid> = self.pool.iter().flat_map(|entry| entry.transaction.body.parents()).collect();
             let counts = |entry: &&PoolEntry| !is_contested(entry) || parents.contains(&entry.admitted.txid);
             let mut claims = HashMap::new();
             self.pool.iter().filter(counts).flat_map(inputs).for_each(|input| *claims.entry(*input).or_default() += 1);

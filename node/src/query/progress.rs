@@ -245,8 +245,7 @@ fn facts<'a>(
 ) -> Facts<'a> {
     let pool = &reader.pinned().pool;
     let (spent, admitted_at) = pool.get(txid).map(|entry| (Arc::clone(&entry.transaction), entry.admitted_at)).unzip();
-    let mut parents: Vec<Txid> =
-        spent.iter().flat_map(|transaction| transaction.body.outpoints()).map(|input| input.txid).collect();
+    let mut parents: Vec<Txid> = spent.iter().flat_map(|transaction| transaction.body.parents()).collect();
     parents.sort_unstable();
     parents.dedup();
     parents.retain(|parent| pool.get(parent).is_some_and(|entry| !matches!(entry.status, Status::Final(_))));

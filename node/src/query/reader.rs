@@ -126,11 +126,14 @@ impl Reader {
         pooled.or_else(|| self.view.outcomes.get(txid).map(|outcome| outcome.clone()))
     }
 
-    /// Looks up an output, spent or not, in the pool, the blocks or genesis.
+    /// Looks up an output, spent or not, in the pool, the blocks or genesis. An id coin describes itself.
     ///
     /// # Errors
     /// Storage failed.
     pub fn output(&self, outpoint: &OutPoint) -> Result<Option<Output>, RpcError> {
+        if outpoint.is_id() {
+            return Ok(outpoint.id_output());
+        }
         let index = usize::try_from(outpoint.index).unwrap_or(usize::MAX);
         let Pinned { pool, chain, .. } = &*self.pinned();
         if let Some(entry) = pool.get(&outpoint.txid) {

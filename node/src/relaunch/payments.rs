@@ -44,7 +44,7 @@ impl Candidates {
     }
 
     fn parents(&self, txid: &Txid) -> impl Iterator<Item = Txid> {
-        self.bodies.get(txid).into_iter().flat_map(TransactionBody::outpoints).map(|outpoint| outpoint.txid)
+        self.bodies.get(txid).into_iter().flat_map(TransactionBody::parents)
     }
 }
 

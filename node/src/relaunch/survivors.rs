@@ -134,7 +134,8 @@ impl Survivors {
         let _work = LongWork::begin("adding up the balances");
         let mut tally = Tally::new(&dir, offenders);
         let named = set_aside_named(&ledger, &candidates, &mut tally)?;
-        let Settlement { outputs, carried, fees, defeated, .. } = Settlement::of(named, &candidates);
+        let Settlement { mut outputs, carried, fees, defeated, .. } = Settlement::of(named, &candidates);
+        outputs.retain(|outpoint, _| !outpoint.is_id());
         let in_ledger: BTreeSet<Txid> =
             outputs.keys().map(|it| it.txid).filter(|txid| receipted.contains(txid)).collect();
         receipted.retain(|txid| ![&carried, &in_ledger, &defeated].iter().any(|known| known.contains(txid)));
@@ -158,8 +159,13 @@ fn set_aside_named(
     tally: &mut Tally,
 ) -> Result<BTreeMap<OutPoint, Output>, RelaunchError> {
     let inputs: BTreeSet<&OutPoint> = candidates.bodies.values().flat_map(TransactionBody::outpoints).collect();
-    let mut named = BTreeMap::new();
+    // An id coin is unspent unless the ledger has an entry for it, and that entry is no money (L-14).
+    let mut named: BTreeMap<_, _> = inputs.iter().filter_map(|input| Some((**input, input.id_output()?))).collect();
     ledger.for_each(|(outpoint, output)| {
+        if outpoint.is_id() {
+            named.remove(&outpoint);
+            return Ok(());
+        }
         if !inputs.contains(&outpoint) && !candidates.bodies.contains_key(&outpoint.txid) {
             return tally.add(output);
         }

@@ -31,7 +31,14 @@ pub fn output(output: &Output, network: NetworkKind) -> api::Output {
 }
 
 fn input(&Input { outpoint, amount }: &Input) -> api::Input {
-    api::Input { txid: outpoint.txid, vout: outpoint.index, amount, address: None, lock: None }
+    api::Input {
+        txid: outpoint.txid,
+        vout: outpoint.index,
+        amount,
+        id: outpoint.is_id().then_some(true),
+        address: None,
+        lock: None,
+    }
 }
 
 /// Returns a transaction with one slot for each signer, and zeros in that of a group. Programs from before rule set 4

@@ -6,7 +6,7 @@ use super::context::Context;
 use super::method::Args;
 use super::methods::define::{cost, methods};
 use super::methods::{
-    activity, addresses, chain, consensus, finality, headers, network, operator, outputs, pool, receipts,
+    activity, addresses, chain, consensus, finality, headers, ids, network, operator, outputs, pool, receipts,
     subscriptions, transactions,
 };
 use super::param_schemas::schema_of;
@@ -25,6 +25,7 @@ pub(crate) const SUBJECTS: &[(&str, &[Method])] = &[
     ("Receipts", receipts::METHODS),
     ("Headers and validators", headers::METHODS),
     ("Outputs", outputs::METHODS),
+    ("Ids", ids::METHODS),
     ("Addresses", addresses::METHODS),
     ("Many addresses", activity::METHODS),
     ("Pool", pool::METHODS),

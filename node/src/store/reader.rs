@@ -23,6 +23,16 @@ use timecoin_protocol::transaction::{OutPoint, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::{Epoch, Height};
 
+/// The spend of an id coin in a block.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IdUse {
+    pub height: Height,
+    /// The start of the spender's txid.
+    pub spender: [u8; 20],
+    /// The whole txid, if this node still has it in its index.
+    pub txid: Option<Txid>,
+}
+
 /// The height, position and id of a transaction in a history.
 type Listed = (Height, u32, Txid);
 
@@ -363,12 +373,22 @@ impl ChainReader {
         kept.1.path(usize::try_from(stored.position).ok()?)
     }
 
-    /// Returns an unspent output.
+    /// Returns an unspent output. An id coin is none; see [`use_of`](Self::use_of).
     ///
     /// # Errors
     /// Storage failed.
     pub fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, StoreError> {
-        StoreFile::Ledger.read(|| self.ledger().utxo(outpoint))
+        if outpoint.is_id() { Ok(None) } else { StoreFile::Ledger.read(|| self.ledger().utxo(outpoint)) }
+    }
+
+    /// Returns the spend of an id coin, if any block has one, even a block that this node lacks (L-14).
+    pub(crate) fn use_of(&self, id: &OutPoint) -> Result<Option<IdUse>, StoreError> {
+        let ledger = self.ledger();
+        StoreFile::Ledger.read(|| {
+            let Some(entry) = ledger.utxo(id)? else { return Ok(None) };
+            let (spender, height) = (entry.output.lock.owner().0, Height(entry.height));
+            Ok::<_, redb::Error>(Some(IdUse { height, spender, txid: ledger.txid_from(&spender, height)? }))
+        })
     }
 
     /// Returns up to `limit` unspent outputs of an owner (bonds and unbonding ones too), the

@@ -137,6 +137,9 @@ pub enum Refusal {
         /// The transaction that spends it.
         by: Txid,
     },
+    /// A block has spent this id coin (L-14), perhaps by this very transaction.
+    #[error("the id coin {} is spent", .0.txid)]
+    IdUsed(OutPoint),
     /// The pool already holds the maximum number of spends of this output (P-3).
     #[error("input {0} has two conflicting spends already")]
     TooManyConflicts(OutPoint),

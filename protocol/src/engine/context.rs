@@ -156,9 +156,9 @@ impl StepContext<'_> {
         self.turn.note(read)
     }
 
-    /// Returns an unspent output.
-    pub fn utxo(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
-        self.read(self.ledger.utxo(outpoint)).flatten()
+    /// Returns an output or an id coin that no block has spent.
+    pub fn unspent(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
+        self.read(crate::ledger::unspent(self.ledger, outpoint)).flatten()
     }
 
     /// Returns the height of the block that has a transaction.

@@ -164,17 +164,24 @@ pub enum TransactionError {
         /// Its amount.
         actual: Amount,
     },
+    /// L-14: an id coin is spent before rule set 5.
+    #[error("input {input} is an id coin, which needs rule set 5")]
+    IdNotAllowed {
+        /// Index of the input.
+        input: usize,
+    },
     /// An output to be spent is unknown, or spent already.
     #[error("input {0} is not known or already spent")]
     MissingInput(OutPoint),
 }
 
 impl BlockError {
-    /// Returns whether the fault is in `listed`, the one part of a block that any peer can change
-    /// without breaking a hash or a signature (E-5).
+    /// Returns whether the fault is in `listed` (E-5) or in the kind of a list of signatures (L-13). No hash covers
+    /// these, so any peer can change them (N-24).
     pub(crate) const fn blames_lists(&self) -> bool {
         use super::ClosingError::{List, ListBytes, ListCount};
         matches!(self, Self::Closing(ListCount { .. } | ListBytes(_) | List(_)))
+            || matches!(self, Self::Transaction { error: TransactionError::GroupNotAllowed(_), .. })
     }
 
     /// Returns whether this error, in a block decided by a quorum, means that the local UTXO set is
@@ -192,7 +199,7 @@ impl TransactionError {
     pub const fn may_be_valid_later(&self) -> bool {
         match self {
             Self::MemoTooLong(bytes) => *bytes <= RuleSet::NEWEST.limits().memo_bytes_max,
-            Self::GroupNotAllowed(_) => true,
+            Self::GroupNotAllowed(_) | Self::IdNotAllowed { .. } => true,
             _ => false,
         }
     }
@@ -223,6 +230,7 @@ impl TransactionError {
             Self::UnbondingUncommitted { .. } => "unbonding_uncommitted",
             Self::Unbonding { .. } => "unbonding",
             Self::WrongAmount { .. } => "wrong_amount",
+            Self::IdNotAllowed { .. } => "id_not_allowed",
             Self::MissingInput(_) => "missing_input",
         }
     }

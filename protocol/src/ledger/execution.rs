@@ -1,5 +1,6 @@
 //! Executes the transfers of a block in order (`SPEC.md` B-4, B-7).
 
+use super::ids::{entry_of_use, unspent};
 use super::transfer::{form, spend};
 use super::{BlockError, ChainState, TransactionError, Transfer, Unavailable, UtxoSet};
 use crate::amount::Amount;
@@ -114,7 +115,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
     /// effect (B-7).
     pub(super) fn finish(mut self, coinbase: Txid, rewards: &[Output]) -> Effect {
         if !self.effect.ephemeral.is_empty() {
-            self.effect.created.retain(|(outpoint, _)| !self.spenders.contains_key(outpoint));
+            self.effect.created.retain(|(outpoint, _)| outpoint.is_id() || !self.spenders.contains_key(outpoint));
         }
         self.make(coinbase, rewards, true);
         self.effect
@@ -127,13 +128,17 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         let outputs = self.made.get(&outpoint.txid).and_then(|made| self.effect.created.get(made.clone()));
         match outputs.and_then(|outputs| outputs.get(usize::try_from(outpoint.index).ok()?)) {
             Some((_, utxo)) => Ok(Some(*utxo)),
-            None => self.utxos.utxo(outpoint),
+            None => unspent(self.utxos, outpoint),
         }
     }
 
     fn take(&mut self, transfer: &Transfer) {
         for (outpoint, utxo) in &transfer.spent {
             self.spenders.insert(*outpoint, self.effect.txids.len());
+            if outpoint.is_id() {
+                self.effect.created.push((*outpoint, entry_of_use(&transfer.txid, self.state.height.next())));
+                continue;
+            }
             let is_ephemeral = self.made.contains_key(&outpoint.txid);
             let list = if is_ephemeral { &mut self.effect.ephemeral } else { &mut self.effect.spent };
             list.push((*outpoint, *utxo));

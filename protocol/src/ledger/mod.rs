@@ -11,6 +11,7 @@ mod coinbase;
 mod error;
 mod execution;
 mod fee;
+mod ids;
 mod multiset;
 mod signers;
 mod state;
@@ -26,11 +27,12 @@ pub use coinbase::{BlockReward, COINBASE_INPUT, Rewards, coinbase};
 pub use error::{BlockError, TransactionError};
 pub(crate) use fee::policy;
 pub use fee::{fee_at, fee_ceiling, fee_rate_milli, priced_bytes};
+pub use ids::unspent;
 pub use multiset::UtxoSetHash;
 pub use signers::Signers;
 pub use state::{BlockDelta, CarriedState, ChainState, Offender, genesis_state};
 pub use transfer::{Transfer, check_transfer};
-pub(crate) use transfer::{check_groups, form};
+pub(crate) use transfer::{check_allowed, form};
 
 use crate::transaction::{OutPoint, Utxo};
 
@@ -45,7 +47,7 @@ pub struct Unavailable;
 
 /// A readable UTXO set.
 pub trait UtxoSet {
-    /// Returns the unspent output at `outpoint`, if there is one.
+    /// Returns the entry at `outpoint`, if there is one. For an id coin that means the opposite; see [`unspent`].
     ///
     /// # Errors
     /// [`Unavailable`] if storage failed.

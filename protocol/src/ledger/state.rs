@@ -52,7 +52,7 @@ pub struct ChainState {
     pub sealed_txids: Arc<Vec<Txid>>,
     /// Hash of the UTXO set (H-4).
     pub utxo_set: UtxoSetHash,
-    /// Number of unspent outputs.
+    /// Number of entries in the UTXO set: unspent outputs, and used ids (L-14).
     pub utxo_count: u64,
     /// Unpaid rewards: those of this epoch, and earlier ones that were too small to pay (B-6).
     pub rewards: Arc<Rewards>,
@@ -330,7 +330,7 @@ impl ChainState {
 /// The effect of one block. All lists are in execution order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BlockDelta {
-    /// Outputs created and not spent by this block, with the coinbase's last.
+    /// Outputs created and not spent by this block, with the coinbase's last, and the entries of the ids that it used.
     pub created: Vec<(OutPoint, Utxo)>,
     /// Spent outputs that existed before this block.
     pub spent: Vec<(OutPoint, Utxo)>,
@@ -375,6 +375,6 @@ pub fn genesis_state(genesis: &Genesis) -> Result<ChainState, GenesisError> {
         fee_rate: FEE_RATE_MIN,
         epoch_bytes: 0,
         supply,
-        rules: RuleSet::FIRST,
+        rules: genesis.first_rules()?,
     })
 }

@@ -1,4 +1,4 @@
-//! Rules for a single transaction (`SPEC.md` L-1…L-13).
+//! Rules for a single transaction (`SPEC.md` L-1…L-14).
 //!
 //! Within an epoch, a valid transaction stays valid while its inputs are unspent. No rule depends
 //! on the clock or on other transactions, the only height rule is a lower bound (L-9), and fees and
@@ -15,6 +15,7 @@ use crate::genesis::Params;
 use crate::group::Threshold;
 use crate::hash::Txid;
 use crate::keys::PublicKey;
+use crate::mutation::{Mutation, is_broken};
 use crate::rules::{Limits, RuleSet};
 use crate::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody, Utxo};
 use crate::validator::Height;
@@ -38,7 +39,7 @@ pub struct Transfer {
 /// Validates a transaction for the block after `state`, except for its signatures, which
 /// [`crate::keys::Verified`] covers.
 ///
-/// `utxo` looks up spent outputs in the UTXO set or in preceding transactions. Outputs not yet in a
+/// `utxo` looks up the inputs, with [`unspent`](super::unspent) or in preceding transactions. Outputs not yet in a
 /// block must have the height [`HEIGHT_UNCOMMITTED`](super::HEIGHT_UNCOMMITTED).
 ///
 /// # Errors
@@ -57,11 +58,11 @@ pub fn check_transfer(
 }
 
 /// Checks the rules that need no UTXO set: form (L-2), sums (L-3), dust (L-4), fee (L-5), signer
-/// order (L-6), bonds (L-7, L-8), burning (L-12) and groups (L-13).
+/// order (L-6), bonds (L-7, L-8), burning (L-12), groups (L-13) and ids (L-14).
 pub(crate) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form, TransactionError> {
     let body = &transaction.body;
     let limits = state.rules.limits();
-    check_groups(transaction, state.rules)?;
+    check_allowed(transaction, state.rules)?;
     let bytes = check_size(transaction, limits)?;
     check_inputs(body)?;
     check_order(&body.signers)?;
@@ -89,12 +90,24 @@ pub(super) fn spend(
     for (input, (_, entry)) in spent.iter().enumerate() {
         check_unbonding(input, entry, next_height, unbonding_blocks)?;
     }
-    check_signers(body, &spent)?;
+    if !(is_broken(Mutation::IdWithoutOwner) && body.outpoints().any(OutPoint::is_id)) {
+        check_signers(body, &spent)?;
+    }
     Ok(Transfer { txid: transaction.txid(), fee, burned, bytes, spent })
 }
 
+/// Checks that a transaction uses only what its rule set has: groups (L-13) and id coins (L-14).
+pub(crate) fn check_allowed(transaction: &Transaction, rules: RuleSet) -> Result<(), TransactionError> {
+    if rules < RuleSet::IDS
+        && let Some(input) = transaction.body.outpoints().position(OutPoint::is_id)
+    {
+        return Err(TransactionError::IdNotAllowed { input });
+    }
+    check_groups(transaction, rules)
+}
+
 /// Checks that group keys have their entries from rule set 4 on, and not before, and that none is a validator (L-13).
-pub(crate) fn check_groups(transaction: &Transaction, rules: RuleSet) -> Result<(), TransactionError> {
+fn check_groups(transaction: &Transaction, rules: RuleSet) -> Result<(), TransactionError> {
     let is_group = |key: &PublicKey| Threshold::of(key).is_some();
     let Some(group) = transaction.body.signers.iter().find(|key| is_group(key)) else { return Ok(()) };
     // Each rule set allows only one of the two lists, so the txid fixes the size that the fee is for.

@@ -58,6 +58,7 @@ impl ClusterArgs {
             program: node_program(self.timed.as_deref())?,
             block_time_ms: self.block_time,
             epoch_blocks: self.epoch_blocks,
+            rules: None,
             log_level: self.log_level.clone(),
             settings: Vec::new(),
         })

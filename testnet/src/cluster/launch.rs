@@ -84,6 +84,7 @@ async fn found(options: &ClusterOptions) -> Result<(), Failure> {
         command.arg("--validators").arg(options.nodes.to_string()).arg("--output").arg(&options.directory);
         command.arg("--block-time").arg(options.block_time_ms.to_string());
         command.arg("--epoch-blocks").arg(options.epoch_blocks.to_string());
+        command.args(options.rules.map(|rules| format!("--rules={rules}")));
         if let Some(port) = options.base_port {
             command.arg("--base-port").arg(port.to_string());
         }
@@ -178,6 +179,7 @@ mod tests {
             program: "/nowhere/timed".into(),
             block_time_ms: 1_000,
             epoch_blocks: 60,
+            rules: None,
             log_level: "info".into(),
             settings: Vec::new(),
         }

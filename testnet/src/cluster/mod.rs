@@ -38,6 +38,8 @@ pub struct ClusterOptions {
     pub block_time_ms: u64,
     /// Blocks per epoch in a new network.
     pub epoch_blocks: u64,
+    /// First rule set of a new network, if not the newest.
+    pub rules: Option<u32>,
     /// Log level of the nodes.
     pub log_level: String,
     /// Additional node settings, as KEY=VALUE.

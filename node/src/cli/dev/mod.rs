@@ -14,7 +14,7 @@ pub use endpoints::{Account, Endpoints, NodeEndpoints};
 
 use super::STOP_GRACE;
 use super::console::{self, end_line};
-use super::devnet::{Devnet, SECRET_FILES, dev_phrase, hide_from_git};
+use super::devnet::{Devnet, SECRET_FILES, dev_phrase, hide_from_git, known_rules};
 use super::failure::{Failure, Misuse};
 use super::logging;
 use super::output::Output;
@@ -28,13 +28,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_client::Client;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
+use timecoin_protocol::genesis::FirstRules;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum time that the banner waits for the demonstration payment to become final.
 const DEMO_HEAD_START: Duration = Duration::from_secs(3);
 /// Default block interval, in milliseconds.
 const BLOCK_TIME_MS: u64 = 1_000;
-/// Default length of an epoch. A new network gets one rule set per epoch, and should have the newest within a minute.
+/// Default length of an epoch. It is short, so that rewards and new validators show within minutes.
 const EPOCH_BLOCKS: u64 = 15;
 /// Default number of validators.
 const VALIDATORS: u8 = 4;
@@ -59,6 +60,9 @@ pub struct DevArgs {
     /// Blocks per epoch; a new validator has its full vote nine epochs after it bonds [default: 15].
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: Option<u64>,
+    /// Rule set of the first epoch, for tests and for nodes of an earlier release [default: the newest].
+    #[arg(long, value_name = "SET", value_parser = known_rules())]
+    rules: Option<u32>,
     /// Keep keys and chain in this directory, and resume an existing chain; without it, everything
     /// is deleted on exit.
     #[arg(long, value_name = "DIR")]
@@ -208,8 +212,9 @@ impl DevArgs {
         let validators = self.validators.unwrap_or(VALIDATORS);
         let block_time = self.block_time.unwrap_or(BLOCK_TIME_MS);
         let epoch_blocks = self.epoch_blocks.unwrap_or(EPOCH_BLOCKS);
-        let devnet =
+        let mut devnet =
             Devnet::found(timecoin_client::networks::DEV_NAME, phrase, validators.into(), block_time, epoch_blocks);
+        devnet.genesis.rules = self.rules.map_or(devnet.genesis.rules, FirstRules);
         devnet.create(home)?;
         hide_from_git(home, &SECRET_FILES);
         Ok(devnet)
@@ -217,7 +222,7 @@ impl DevArgs {
 
     /// Refuses flags that contradict the existing genesis.
     fn check_unchanged(&self, home: &Path, devnet: &Devnet, phrase: Option<&Phrase>) -> Result<(), Misuse> {
-        devnet.check_flags(home, self.validators, self.block_time, self.epoch_blocks)?;
+        devnet.check_flags(home, self.validators, self.block_time, self.epoch_blocks, self.rules)?;
         match phrase {
             Some(phrase) if phrase.words() != devnet.phrase.words() => Err(Misuse::OtherPhrase(home.to_owned())),
             _ => Ok(()),

@@ -5,7 +5,8 @@ use super::join::{self, Fetched, check_pin, genesis_hash, kind_name};
 use super::new_config::{NodePlan, write_config};
 use super::{compose, new_directory};
 use crate::cli::devnet::{
-    Devnet, EPOCH_BLOCKS, NodeKeys, dev_address, funded_keys, genesis_file, node_directory, phrase_file, write_genesis,
+    Devnet, EPOCH_BLOCKS, NodeKeys, dev_address, funded_keys, genesis_file, known_rules, node_directory, phrase_file,
+    write_genesis,
 };
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::installation::timed_for;
@@ -28,6 +29,7 @@ use std::path::{Path, PathBuf};
 use timecoin_client::text::clean_text;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
+use timecoin_protocol::genesis::FirstRules;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::ledger::genesis_state;
 
@@ -104,6 +106,10 @@ pub struct InitArgs {
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000),
           conflicts_with = "dir", help_heading = "A new development network")]
     epoch_blocks: Option<u64>,
+    /// Rule set of the first epoch, for tests and for nodes of an earlier release [default: the newest].
+    #[arg(long, value_name = "SET", value_parser = known_rules(), conflicts_with_all = ["dir", "compose"],
+          help_heading = "A new development network")]
+    rules: Option<u32>,
 }
 
 impl InitArgs {
@@ -226,7 +232,7 @@ impl InitArgs {
     fn create_network(&self, directory: &Path, output: Output) -> Result<Exit, Failure> {
         let is_resumed = new_directory::finish(directory)?;
         if let Some(devnet) = Devnet::read(directory)? {
-            devnet.check_flags(directory, self.validators, self.block_time, self.epoch_blocks)?;
+            devnet.check_flags(directory, self.validators, self.block_time, self.epoch_blocks, self.rules)?;
             report_network(directory, &devnet, is_resumed.then_some(None), output);
             return Ok(Exit::Ok);
         }
@@ -235,6 +241,7 @@ impl InitArgs {
         let block_time = self.block_time.unwrap_or(BLOCK_TIME_MS);
         let epoch_blocks = self.epoch_blocks.unwrap_or(EPOCH_BLOCKS);
         let mut devnet = Devnet::found("devnet", Phrase::generate()?, validators.into(), block_time, epoch_blocks);
+        devnet.genesis.rules = self.rules.map_or(devnet.genesis.rules, FirstRules);
         devnet.bootstrap = self.addresses(&devnet, &ports)?;
         let listen_ip = if self.separate_hosts { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         new_directory::create(directory, |directory| {

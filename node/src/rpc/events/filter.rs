@@ -188,7 +188,7 @@ fn parents_first(mut entries: Vec<&PoolEntry>) -> Vec<&PoolEntry> {
     let mut unsorted: HashMap<Txid, &PoolEntry> = entries.iter().map(|entry| (entry.admitted.txid, *entry)).collect();
     let mut sorted = Vec::new();
     while let Some(entry) = entries.pop() {
-        match entry.transaction.body.outpoints().find_map(|input| unsorted.get(&input.txid)) {
+        match entry.transaction.body.parents().find_map(|parent| unsorted.get(&parent)) {
             Some(parent) => entries.extend([entry, *parent]),
             None => sorted.extend(unsorted.remove(&entry.admitted.txid)),
         }

@@ -11,6 +11,7 @@ pub(super) mod chain;
 pub(super) mod consensus;
 pub(super) mod finality;
 pub(super) mod headers;
+pub(super) mod ids;
 pub(super) mod network;
 pub(super) mod operator;
 pub(super) mod outputs;

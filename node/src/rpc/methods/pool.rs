@@ -117,7 +117,7 @@ fn mempool_entry(context: &Context, args: &Args) -> Result<api::PoolEntry, RpcEr
 }
 
 fn pool_entry(pool: &view::Pool, entry: &PoolEntry) -> api::PoolEntry {
-    let mut depends: Vec<Txid> = entry.transaction.body.outpoints().map(|input| input.txid).collect();
+    let mut depends: Vec<Txid> = entry.transaction.body.parents().collect();
     depends.sort_unstable();
     depends.dedup();
     depends.retain(|txid| pool.get(txid).is_some());

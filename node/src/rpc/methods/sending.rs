@@ -206,7 +206,7 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
     let mut parents = HashSet::new();
     let mut postponed = HashSet::new();
     for transaction in transactions {
-        let spends = |txids: &HashSet<Txid>| transaction.body.outpoints().any(|input| txids.contains(&input.txid));
+        let spends = |txids: &HashSet<Txid>| transaction.body.parents().any(|parent| txids.contains(&parent));
         if spends(&parents) || sending.len() >= SENT_AT_ONCE_MAX {
             let sent: Vec<(Txid, Result<Txid, NotSent>)> = join_all(std::mem::take(&mut sending)).await;
             let refused = sent.iter().filter(|(_, answer)| matches!(answer, Err(NotSent::Busy(_))));

@@ -4,7 +4,7 @@ use super::folder::{InDirectory, SegmentFolder, name_of};
 use super::segment::{Stored, number_of};
 use super::segments::Segments;
 use super::table;
-use crate::store::database::schema::{self, BLOCKS_VERSION, BLOCKS_VERSION_SEGMENTS, Layout};
+use crate::store::database::schema::{self, BLOCKS_VERSION_RULES_1, BLOCKS_VERSION_SEGMENTS, Layout};
 use crate::store::database::{DatabaseFile, durable_write};
 use crate::store::ledger::tables::decode;
 use crate::store::{StoreError, StoreFile};
@@ -270,8 +270,7 @@ impl BlockFiles {
     /// take a block that they cannot decode for a damaged one.
     pub(crate) fn raise_for(&self, block: &CommittedBlock) -> Result<(), StoreError> {
         match RuleSet::after(&block.block.coinbase) {
-            Some(rules) if rules >= RuleSet::GROUPS => self.raise_to(BLOCKS_VERSION),
-            Some(RuleSet::PRESENCE) => self.migrate(),
+            Some(rules) if rules >= RuleSet::PRESENCE => self.raise_to(BLOCKS_VERSION_RULES_1 + rules.number()),
             _ => Ok(()),
         }
     }

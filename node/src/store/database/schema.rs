@@ -10,8 +10,8 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::rules::RuleSet;
 
-/// Highest version of `blocks.redb`: blocks may have the entries of groups (U-7).
-pub(crate) const BLOCKS_VERSION: u32 = 13;
+/// Highest version of `blocks.redb`: blocks may spend id coins (U-7).
+pub(crate) const BLOCKS_VERSION: u32 = 14;
 /// Version of `blocks.redb` from which new blocks go to the segments in `blocks/` (D-26).
 pub(crate) const BLOCKS_VERSION_SEGMENTS: u32 = 12;
 /// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs

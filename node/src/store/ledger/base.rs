@@ -3,9 +3,10 @@
 use super::index::{Order, View};
 use super::summaries::Summary;
 use super::tables::{
-    self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_MEMOS, META_PATH, META_SPARSE,
-    META_STATE, META_SUMMARIES, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Place, Rank, SUMMARIES, TRANSACTIONS,
-    UTXOS, VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key, place_of_key,
+    self, BLOCK_HASHES, EPOCHS, MEMOS, META_BEGIN, META_COMMIT, META_EARLIER, META_FIRST_RULES, META_MEMOS, META_PATH,
+    META_SPARSE, META_STATE, META_SUMMARIES, META_UNDO, OWNER_TRANSACTIONS, OWNER_UTXOS, Place, Rank, SUMMARIES,
+    TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, outpoint_of, owner_key, owner_transaction_key, place_key,
+    place_of_key,
 };
 use super::totals::{Total, Totals};
 use super::undo::Undo;
@@ -228,7 +229,10 @@ impl Base {
     pub fn resume(&self, blocks: &BlockStore) -> Result<(ChainState, Option<Commit>), StoreError> {
         let state = &self.state;
         if state.height.0 == 0 {
-            return Ok((state.clone(), None));
+            let number = StoreFile::Ledger.read(|| self.value(META_FIRST_RULES))?;
+            let rules = number.map_or(Some(RuleSet::FIRST), RuleSet::new);
+            let rules = rules.ok_or_else(|| StoreFile::Ledger.corrupt("its first rule set is unknown"))?;
+            return Ok((ChainState { rules, ..state.clone() }, None));
         }
         let (commit, rules) = match blocks.block(state.height) {
             Ok(Some(block)) if block.block.header.hash() == state.hash => (block.commit.clone(), rules_after(&block)?),
@@ -274,6 +278,18 @@ impl Base {
     pub fn place_of(&self, txid: &Txid) -> Result<Option<(Height, u32)>, redb::Error> {
         let place = self.transactions.get(&txid.0)?.map(|place| place.value());
         Ok(place.map(|(height, position)| (Height(height), position)))
+    }
+
+    /// Returns the txid that begins with `start`, among those of the block at `height`.
+    pub(crate) fn txid_from(&self, start: &[u8; 20], height: Height) -> Result<Option<Txid>, redb::Error> {
+        let [first, last] = [0, u8::MAX].map(|rest| std::array::from_fn(|at| start.get(at).copied().unwrap_or(rest)));
+        for row in self.transactions.range((Bound::Included(&first), Bound::Included(&last)), Order::Ascending)? {
+            let (txid, place) = row?;
+            if place.value().0 == height.0 {
+                return Ok(Some(Txid(txid)));
+            }
+        }
+        Ok(None)
     }
 
     pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, redb::Error> {

@@ -6,8 +6,8 @@ use super::index::{self, Batch, prefix};
 use super::layer::{Layer, transactions};
 use super::memos;
 use super::tables::{
-    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Place, Rank, SUMMARIES,
-    TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
+    BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_FIRST_RULES, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Place,
+    Rank, SUMMARIES, TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
 };
 use crate::store::database::schema::{LEDGER_VERSION, META, write_network};
 use crate::store::database::{SteppedWrite, durable_write};
@@ -64,7 +64,7 @@ pub(crate) fn has_closed_epoch(state: &ChainState) -> bool {
     state.epoch_start == state.height.next()
 }
 
-/// Resets the ledger to genesis, whose state is `state`, with the layout of `version`.
+/// Resets the ledger to genesis, whose state is `state`.
 pub fn write_genesis(database: &Database, genesis: &Genesis, state: &ChainState) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
     let earlier: Vec<_> = transaction.list_tables()?.collect();
@@ -74,6 +74,9 @@ pub fn write_genesis(database: &Database, genesis: &Genesis, state: &ChainState)
     write_network(&transaction, LEDGER_VERSION, genesis.hash())?;
     write_new(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     write_first(&transaction, state)?;
+    if !genesis.rules.is_unnamed() {
+        transaction.open_table(META)?.insert(META_FIRST_RULES, encode(&genesis.rules.0).as_slice())?;
+    }
     Ok(transaction.commit()?)
 }
 
@@ -166,7 +169,7 @@ fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<
     let mut batch = Batch::with_capacity(changes.len(), UTXO_BYTES_TYPICAL);
     let mut spent = Vec::with_capacity(changes.iter().filter(|(_, net)| matches!(net, Net::Spent(_))).count());
     let mut value = Vec::new();
-    for &(outpoint, net) in changes {
+    for &(outpoint, net) in changes.iter().filter(|(outpoint, _)| !outpoint.is_id()) {
         let (Net::Made(utxo) | Net::Spent(utxo)) = net;
         let key = owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo));
         if matches!(net, Net::Made(_)) {

@@ -147,7 +147,8 @@ impl Layer {
     /// Builds the layer from a block and its `changes`.
     pub fn new(changes: Arc<Changes>, block: &CommittedBlock) -> Self {
         let mut owners: HashMap<Owner, OwnerChanges> = HashMap::new();
-        for (index, (_, utxo)) in (0_u32..).zip(&changes.delta.created) {
+        // The entries of used ids belong to nobody (L-14).
+        for (index, (_, utxo)) in (0_u32..).zip(&changes.delta.created).filter(|(_, (at, _))| !at.is_id()) {
             let owner = owners.entry(*utxo.output.lock.owner()).or_default();
             owner.created.push(index);
             owner.net = owner.net.plus(Total::of(utxo));
@@ -163,8 +164,8 @@ impl Layer {
         let mut row = Vec::new();
         for ((position, txid), body) in transactions(&changes.delta).zip(bodies) {
             summary.describe(body, |input| {
-                let (_, utxo) = output_at(&changes.delta, changes.find(&input.outpoint)?);
-                Some(*utxo.output.lock.owner())
+                let (outpoint, utxo) = output_at(&changes.delta, changes.find(&input.outpoint)?);
+                (!outpoint.is_id()).then_some(*utxo.output.lock.owner())
             });
             for flow in &summary.flows {
                 owners.entry(flow.owner).or_default().transactions.push((position, txid));

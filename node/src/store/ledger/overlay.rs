@@ -127,6 +127,14 @@ impl Overlay {
         }
     }
 
+    /// Returns the txid that begins with `start`, among those of the block at `height`.
+    pub(crate) fn txid_from(&self, start: &[u8; 20], height: Height) -> Result<Option<Txid>, redb::Error> {
+        match self.newest_first().find(|layer| layer.changes().height() == height) {
+            Some(layer) => Ok(layer.changes().delta().txids.iter().find(|txid| txid.0.starts_with(start)).copied()),
+            None => self.base.txid_from(start, height),
+        }
+    }
+
     pub fn height_of(&self, hash: &BlockHash) -> Result<Option<Height>, redb::Error> {
         match self.newest_first().find(|layer| layer.changes().delta().state.hash == *hash) {
             Some(layer) => Ok(Some(layer.changes().height())),

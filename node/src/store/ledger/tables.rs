@@ -44,6 +44,8 @@ pub(crate) const META_PATH: &str = "path";
 /// Key in `meta`: the commit of the checkpoint's block and the number of the rules after it, so that
 /// a node starts even if that block is damaged. Earlier releases do not update it.
 pub(crate) const META_COMMIT: &str = "commit";
+/// Key in `meta`, if the genesis names a rule set: its number. No block names the rules of the first height.
+pub(crate) const META_FIRST_RULES: &str = "first_rules";
 /// Key in `meta`: the runs of blocks that were kept when a snapshot replaced the outputs.
 pub(crate) const META_EARLIER: &str = "earlier";
 /// Key in `meta`: the height up to which [`MEMOS`] is complete. Earlier releases do not update it.

@@ -12,7 +12,7 @@ use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::ledger::{ChainState, genesis_state};
 use timecoin_protocol::snapshot::PartialUtxoSet;
-use timecoin_protocol::transaction::Utxo;
+use timecoin_protocol::transaction::{OutPoint, Utxo};
 
 /// Checks the state and both tables of outputs against the header of the checkpoint's block, or
 /// against genesis.
@@ -43,19 +43,30 @@ pub(crate) fn check_ledger(
         }
     }
     let work = LongWork::counted("adding up the unspent outputs", state.utxo_count.saturating_mul(2));
-    if !file.read(|| set_of(base.outputs()?.inspect(|_| work.advance(1))))?.is_of(&state) {
+    let mut ids = 0;
+    let mut count = |row: &Result<(OutPoint, Utxo), redb::Error>| {
+        work.advance(1);
+        ids += usize::from(is_id(row));
+    };
+    if !file.read(|| set_of(base.outputs()?.inspect(&mut count)))?.is_of(&state) {
         return Err(fault("the set of unspent outputs"));
     }
-    if !file.read(|| owned(&base, &work))?.is_of(&state) {
+    if !file.read(|| owned(&base, ids, &work))?.is_of(&state) {
         return Err(file.corrupt("the index of outputs by owner does not have the unspent outputs"));
     }
     Ok(state)
 }
 
-/// Reads the owner index, skipping rows with a wrong key.
-fn owned(base: &Base, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
+fn is_id(row: &Result<(OutPoint, Utxo), redb::Error>) -> bool {
+    row.as_ref().is_ok_and(|(outpoint, _)| outpoint.is_id())
+}
+
+/// Reads the owner index, skipping rows with a wrong key. The hash of the set also covers the `ids` that are used, so
+/// these are added from the other table (L-14).
+fn owned(base: &Base, ids: usize, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
     let rows = base.owner_utxos.all()?.inspect(|_| work.advance(1));
-    set_of(rows.filter_map(|row| {
+    let used = base.outputs()?.filter(|row| row.is_err() || is_id(row)).take(ids);
+    set_of(used.chain(rows.filter_map(|row| {
         row.and_then(|(key, utxo)| {
             let outpoint = tables::outpoint_of(&key);
             let utxo: Utxo = tables::decode(utxo.value())?;
@@ -63,7 +74,7 @@ fn owned(base: &Base, work: &LongWork) -> Result<PartialUtxoSet, redb::Error> {
             Ok(is_in_place.then_some((outpoint, utxo)))
         })
         .transpose()
-    }))
+    })))
 }
 
 /// Checks that a block and its transactions are indexed, including by recipient and by memo.

@@ -18,7 +18,6 @@ use std::io::{self, Write};
 use std::path::Path;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::hash::GenesisHash;
-use timecoin_protocol::rules::RuleSet;
 
 /// Size of the blocks that a repair or a backup copies in one batch, in bytes.
 pub(super) const SALVAGED_BYTES: usize = 8 * 1024 * 1024;
@@ -36,7 +35,7 @@ impl Maintenance {
         if version >= BLOCKS_VERSION_SEGMENTS {
             files.raise_to(version)?;
         }
-        let copied = old.map_or(Ok(()), |old| copy_blocks(&old, &files)).and_then(|()| raise_for_groups(&files));
+        let copied = old.map_or(Ok(()), |old| copy_blocks(&old, &files)).and_then(|()| raise_for_rules(&files));
         drop(files);
         copied.inspect_err(|_| _ = remove(&part))?;
         replace(&path, &part)
@@ -52,13 +51,10 @@ impl Maintenance {
     }
 }
 
-/// Restores the version of a directory under rule set 4, which may have been lost with the old file (U-7).
-fn raise_for_groups(files: &BlockFiles) -> Result<(), StoreError> {
+/// Restores the version that the rules of the last block need, which may have been lost with the old file (U-7).
+fn raise_for_rules(files: &BlockFiles) -> Result<(), StoreError> {
     let last = files.last().ok().flatten().and_then(|height| files.read(height).ok()?);
-    if last.is_some_and(|block| RuleSet::after(&block.block.coinbase) >= Some(RuleSet::GROUPS)) {
-        files.raise_to(BLOCKS_VERSION)?;
-    }
-    Ok(())
+    last.map_or(Ok(()), |block| files.raise_for(&block))
 }
 
 fn replace(path: &Path, new: &Path) -> Result<(), StoreError> {

@@ -45,7 +45,9 @@ pub(super) fn stage(
         check_running(stopped)?;
         for (outpoint, utxo) in piece? {
             batch.push(outpoint_key(&outpoint), utxo)?;
-            by_owner.push((outpoint, utxo))?;
+            if !outpoint.is_id() {
+                by_owner.push((outpoint, utxo))?;
+            }
         }
     }
     batch.write()?;

@@ -84,6 +84,7 @@ struct Spent {
     owner: Option<Id>,
     txid: Id,
     is_genesis: bool,
+    is_id: bool,
     amount: Money,
 }
 
@@ -243,6 +244,7 @@ fn inputs(context: &Reader, transaction: &Transaction) -> std::result::Result<Ve
             owner: owner.map(|owner| Id::new(context.address(&owner))),
             txid: Id::new(outpoint.txid),
             is_genesis: outpoint.txid.0 == context.view.genesis_hash.0,
+            is_id: outpoint.is_id(),
             amount: Money(*amount),
         })
     };

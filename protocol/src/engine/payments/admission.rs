@@ -23,7 +23,7 @@ use crate::engine::context::StepContext;
 use crate::finality::Phase;
 use crate::hash::Txid;
 use crate::keys::Verified;
-use crate::ledger::{TransactionError, Transfer, check_groups, check_transfer, policy};
+use crate::ledger::{TransactionError, Transfer, check_allowed, check_transfer, policy};
 use crate::transaction::{OutPoint, Transaction};
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -192,8 +192,7 @@ impl Payments {
                 return Err(Refusal::TooManyConflicts(*input));
             }
         }
-        let parents: BTreeSet<_> =
-            body.outpoints().map(|input| input.txid).filter(|id| self.pool.contains(id)).collect();
+        let parents: BTreeSet<_> = body.parents().filter(|id| self.pool.contains(id)).collect();
         let unfinished = parents.iter().filter(|parent| !is_final(parent)).filter_map(|parent| self.pool.get(parent));
         let depth = unfinished.map(|parent| parent.depth).max().unwrap_or_default() + 1;
         // Each link of a chain waits for the finality of the one before, and all of them go if the first loses.
@@ -212,11 +211,11 @@ impl Payments {
     /// Checks a transaction against the UTXO set and the outputs of the pool.
     fn check(&self, transaction: &Transaction, cx: &mut StepContext<'_>) -> Result<Transfer, Refusal> {
         // This comes before the inputs, since a transaction that lacks one is kept as an orphan or for evidence (U-6).
-        check_groups(transaction, cx.chain.state.rules)?;
+        check_allowed(transaction, cx.chain.state.rules)?;
         let mut inputs = Vec::new();
         // `check_transfer` refuses longer lists, so the rest need not be read.
         for input in transaction.body.outpoints().take(cx.chain.state.rules.limits().inputs_max) {
-            let utxo = self.pool.output(input).or_else(|| cx.utxo(input));
+            let utxo = self.pool.output(input).or_else(|| cx.unspent(input));
             inputs.push((*input, utxo.ok_or_else(|| missing(&transaction.txid(), *input, cx))?));
         }
         // The inputs are asked for in their order, so the search never has to go back.
@@ -285,6 +284,8 @@ fn missing(txid: &Txid, input: OutPoint, cx: &mut StepContext<'_>) -> Refusal {
     match (height, cx.chain.recent_spender(&input).filter(|by| by != txid)) {
         (Some(height), _) => Refusal::Committed(height),
         (None, Some(by)) => Refusal::SpentByFinal { outpoint: input, by },
+        // An id coin has no parent to wait for.
+        (None, None) if input.is_id() => Refusal::IdUsed(input),
         (None, None) => Refusal::MissingInput(input),
     }
 }

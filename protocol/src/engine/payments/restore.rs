@@ -35,7 +35,7 @@ impl Payments {
                 // The chain may be ahead of the record (D-5), so it decides which are still open.
                 for (txid, inputs) in payments {
                     if cx.committed_at(&txid).is_none() {
-                        let is_unspent = |input: &OutPoint| pool.contains(&input.txid) || cx.utxo(input).is_some();
+                        let is_unspent = |input: &OutPoint| pool.output(input).is_some() || cx.unspent(input).is_some();
                         let is_open = inputs.iter().all(is_unspent);
                         pool.note_commit_vote(txid, inputs, is_open);
                     }

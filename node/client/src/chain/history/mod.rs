@@ -242,8 +242,8 @@ impl Chain {
             _ => {}
         }
         let mut spent = Vec::new();
-        for input in &body.inputs {
-            spent.push(self.output(input.outpoint).await.ok()?);
+        for input in body.outpoints().filter(|input| !input.is_id()) {
+            spent.push(self.output(*input).await.ok()?);
         }
         Some(sum(spent.iter().filter(|output| owners.contains(output.lock.owner()))))
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use timecoin_client::text::{parse_toml, read_text};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::genesis::{Genesis, Params};
+use timecoin_protocol::genesis::{FirstRules, Genesis, Params};
 use timecoin_protocol::transaction::{Lock, Output};
 
 /// The network settings that do not come from declarations.
@@ -22,6 +22,8 @@ pub struct Terms {
     pub funds: Vec<(Owner, NetworkKind, Amount)>,
     /// The genesis time.
     pub start: Start,
+    /// The rule set of the first epoch.
+    pub rules: FirstRules,
     /// Fixed rules.
     pub params: Params,
 }
@@ -74,6 +76,7 @@ pub fn assemble(mut founders: Vec<(PathBuf, Founder)>, terms: &Terms) -> Result<
         name: founders.first().map(|(_, founder)| founder.network.clone()).unwrap_or_default(),
         network: kind,
         time_ms: terms.start.time_ms(&founders).map_err(|problem| Problems(vec![problem]))?,
+        rules: terms.rules,
         params: terms.params.clone(),
         outputs: bonds.chain(funds).collect(),
     };

@@ -9,6 +9,7 @@ pub(super) use declaration::Founder;
 pub(super) use start::{Start, capacity_text, payments_per_second};
 
 use super::flags::FileFlags;
+use crate::cli::devnet::known_rules;
 use crate::cli::failure::launch::{Problem, Problems};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
@@ -29,8 +30,9 @@ use std::path::{Path, PathBuf};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, EPOCH_BLOCKS_MIN};
-use timecoin_protocol::genesis::Params;
+use timecoin_protocol::genesis::{FirstRules, Params};
 use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::Lock;
 
 /// Longest name of a network, in characters.
@@ -120,6 +122,9 @@ pub struct BuildArgs {
     /// needs a checkpoint if its last block is older than this time minus two epochs.
     #[arg(long, value_name = "BLOCKS", default_value_t = 86_400, value_parser = clap::value_parser!(u64).range(..=100_000_000))]
     unbonding_blocks: u64,
+    /// Rule set of the first epoch. With the default, the newest, all founders need the same release.
+    #[arg(long, value_name = "SET", default_value_t = RuleSet::NEWEST.number(), value_parser = known_rules())]
+    rules: u32,
 }
 
 fn network_name(text: &str) -> Result<String, String> {
@@ -250,6 +255,7 @@ impl BuildArgs {
             bond: self.bond,
             funds: self.fund.clone(),
             start: self.start,
+            rules: FirstRules(self.rules),
             params: Params {
                 block_interval_ms: self.block_time,
                 block_reward_units: self.reward.units(),

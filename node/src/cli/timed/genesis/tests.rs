@@ -7,7 +7,13 @@ const NOW_MS: u64 = 1_800_000_000_000;
 
 fn terms() -> Terms {
     let params = Params { block_interval_ms: 1_000, block_reward_units: 5, unbonding_blocks: 180, epoch_blocks: 60 };
-    Terms { bond: parse_amount("10000").unwrap(), funds: Vec::new(), start: Start::default(), params }
+    Terms {
+        bond: parse_amount("10000").unwrap(),
+        funds: Vec::new(),
+        start: Start::default(),
+        rules: Default::default(),
+        params,
+    }
 }
 
 fn payout(kind: NetworkKind) -> String {

@@ -26,6 +26,7 @@ use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;
 use timecoin_protocol::codec::encoded_len;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::receipt::Receipt;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::Lock;
 
 /// Number of owners above which the genesis description leaves little room in a receipt (T-7).
@@ -114,7 +115,8 @@ impl BuildArgs {
         let bonds = self.bonds(&founders).map_err(refused)?;
         let allotment = outcome.balances.allot(&bonds, self.min_balance.unwrap_or_default()).map_err(refused)?;
         let time_ms = self.start.time_ms(&founders).map_err(|problem| Problems(vec![problem]))?;
-        let genesis = Genesis { name, time_ms, outputs: allotment.outputs, ..outcome.genesis.clone() };
+        let rules = RuleSet::NEWEST.into();
+        let genesis = Genesis { name, time_ms, rules, outputs: allotment.outputs, ..outcome.genesis.clone() };
         genesis.check().map_err(|error| Problems(vec![error.into()]))?;
         let bootstrap = founders.into_iter().map(|(_, founder)| founder.node).collect();
         let file = GenesisFile { bootstrap, ..GenesisFile::new(genesis) };
