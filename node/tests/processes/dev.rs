@@ -27,9 +27,7 @@ fn a_network_pays_stops_cleanly_and_leaves_nothing_behind() {
     assert!(dev.event("payment")["block"].as_u64().unwrap() > 0);
     let rpc = endpoints["nodes"][0]["rpc"].as_str().unwrap();
     let info = run(command(env!("CARGO_BIN_EXE_time-cli")).args(["--json", "--rpc", rpc, "getblockchaininfo"])).json();
-    let epoch_ms: u64 =
-        ["epoch_blocks", "block_interval_ms"].iter().map(|name| info["rules"][name].as_u64().unwrap()).product();
-    assert!(u64::from(RuleSet::NEWEST.number() - 1) * epoch_ms <= 50_000, "the newest rules hold within a minute");
+    assert_eq!(info["rules"]["set"], RuleSet::NEWEST.number(), "a new network begins at the newest rules (G-4)");
 
     let sent = printed(ready["send"].as_str().unwrap(), &["--json"]);
     assert_eq!(sent.code, 0, "{}", sent.err);

@@ -1,20 +1,22 @@
 //! Fuzzes blocks on a small chain (`SPEC.md` L-*, B-4…B-7, B-9, H-4). Built blocks must be valid
 //! and have the expected effect, only rewards may create money, and modified blocks must be
-//! refused. One validator is an offender, to cover burning.
+//! refused. One validator is an offender, to cover burning. Id coins can be spent from one of the first blocks on.
 
 use crate::network::{coins_of, genesis_coins, network};
 use crate::payments::{Coin, transaction};
 use crate::script::Script;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, Commit, CommitSignature, EvidenceKind};
 use timecoin_protocol::hash::{Hash, Txid};
 use timecoin_protocol::keys::Signature;
 use timecoin_protocol::ledger::{
-    BlockDelta, BlockParts, ChainState, Offender, UtxoSetHash, apply_block, build_block, check_transfer,
+    BlockDelta, BlockParts, ChainState, Offender, UtxoSetHash, apply_block, build_block, check_transfer, unspent,
 };
-use timecoin_protocol::transaction::{OutPoint, Output, Transaction, Utxo};
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::transaction::{ID_TAG_BYTES, Lock, OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::validator::{Height, Round};
 
 /// Maximum number of blocks per run.
@@ -38,7 +40,14 @@ pub fn run(bytes: &[u8]) {
     let offenders = Arc::new([(network().validators[0].public(), offender)].into());
     let state = ChainState { offenders, ..network().state.clone() };
     let mut chain = Chain { state, utxos: network().utxos.clone(), coins: genesis_coins() };
-    for _ in 0..BLOCKS_MAX {
+    for owner in network().wallets.iter().take(2).map(Owner::from) {
+        let ids = [1, 2].map(|tag| OutPoint::id([tag; ID_TAG_BYTES], &owner));
+        chain.coins.extend(ids.map(|id| (id, Output { amount: Amount::ZERO, lock: Lock::Address(owner) })));
+    }
+    for height in 0..BLOCKS_MAX {
+        if height == bytes.len() % 3 {
+            chain.state.rules = RuleSet::IDS;
+        }
         if script.is_over() {
             return;
         }
@@ -97,7 +106,7 @@ impl Chain {
         let next = self.state.height.next();
         for candidate in candidates {
             let valid_after = |state| {
-                let lookup = |outpoint: &OutPoint| Ok(utxos.get(outpoint).copied());
+                let lookup = |outpoint: &OutPoint| unspent(&utxos, outpoint);
                 let judged = check_transfer(candidate, state, &network().genesis.params, lookup);
                 judged.expect("memory does not fail")
             };
@@ -112,7 +121,16 @@ impl Chain {
             assert_eq!(ins, outs.checked_add(transfer.fee).and_then(|sum| sum.checked_add(transfer.burned)), "L-5");
             burned += transfer.burned.units();
             for input in candidate.body.outpoints() {
-                utxos.remove(input);
+                if input.is_id() {
+                    let start = Owner(*candidate.txid().0.first_chunk().expect("a txid is longer"));
+                    let output = Output { amount: Amount::ZERO, lock: Lock::Address(start) };
+                    let earlier = utxos.insert(*input, Utxo { output, height: next.0, coinbase: false });
+                    assert!(earlier.is_none() && self.state.rules >= RuleSet::IDS, "an id is used once (L-14)");
+                    let signs = |key| input.txid.0.ends_with(&Owner::from(key).0);
+                    assert!(candidate.body.signers.iter().any(signs), "only by its owner (L-14)");
+                } else {
+                    utxos.remove(input);
+                }
             }
             put(&mut utxos, candidate.txid(), &candidate.body.outputs, next, false);
         }
@@ -157,7 +175,7 @@ impl Chain {
 }
 
 fn transfer_inputs(transaction: &Transaction, utxos: &Utxos) -> Vec<Amount> {
-    transaction.body.outpoints().map(|input| utxos[input].output.amount).collect()
+    transaction.body.outpoints().filter(|input| !input.is_id()).map(|input| utxos[input].output.amount).collect()
 }
 
 fn put(utxos: &mut Utxos, txid: Txid, outputs: &[Output], height: Height, coinbase: bool) {

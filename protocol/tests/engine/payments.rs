@@ -3,6 +3,7 @@
 mod capacity;
 mod full_pool;
 mod groups;
+mod ids;
 mod local;
 
 use crate::engine::epochs;

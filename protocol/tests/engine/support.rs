@@ -15,6 +15,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, Txid};
 use timecoin_protocol::keys::{SecretKey, Verified};
 use timecoin_protocol::ledger::{BlockParts, ChainState, build_block};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::{Epoch, Height, Round, Validator, ValidatorIndex, ValidatorSet, Weight};
 use timecoin_protocol::wire::{Answer, Opinion, Request, Response, StatusRequest, StatusResponse, Vote};
@@ -32,6 +33,8 @@ thread_local! {
     pub static EPOCH_BYTES: Cell<u64> = const { Cell::new(0) };
     /// The kind of the network.
     pub static KIND: Cell<NetworkKind> = const { Cell::new(NetworkKind::Devnet) };
+    /// The rule set with which the network begins.
+    pub static RULES: Cell<RuleSet> = const { Cell::new(RuleSet::FIRST) };
     /// Selects the network, and with it the proposer schedule (V-3).
     static NETWORK: Cell<u64> = const { Cell::new(0) };
 }
@@ -63,7 +66,7 @@ pub fn genesis() -> Genesis {
     let bonds = keys().into_iter().map(|key| bond(key.public(), 100_000_000_000));
     let coins = (0..COINS).map(|n| timecoin_testkit::coin(&wallet(n).public(), COIN));
     let genesis = devnet(&format!("engine tests {}", NETWORK.get()), EPOCH_BLOCKS.get(), bonds.chain(coins));
-    Genesis { network: KIND.get(), ..genesis }
+    Genesis { network: KIND.get(), rules: RULES.get().into(), ..genesis }
 }
 
 fn network() -> Network {
@@ -156,7 +159,8 @@ impl Node {
         Self::upon(me, state, MemoryLedger::new(genesis().utxos()))
     }
 
-    fn upon(me: usize, state: ChainState, ledger: MemoryLedger) -> Self {
+    /// Validator `me` with a state, and without the blocks that led to it.
+    pub fn upon(me: usize, state: ChainState, ledger: MemoryLedger) -> Self {
         let network = network();
         let config = Config {
             genesis: Arc::clone(&network.genesis),

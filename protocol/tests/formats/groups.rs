@@ -2,16 +2,22 @@
 
 use crate::formats::golden_vectors::check_against;
 use crate::formats::samples::{GENESIS, key, payment};
+use curve25519_dalek::Scalar;
+use curve25519_dalek::constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION};
+use curve25519_dalek::edwards::CompressedEdwardsY;
 use proptest::prelude::*;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 use serde_json::{Map, json};
+use sha2::{Digest, Sha512};
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::group::{ABSENT, Entry, Group, MEMBERS_MAX, Threshold, member_digest, slot_count};
 use timecoin_protocol::keys::{PublicKey, Signature, SignatureCheck, Signed, verify, verify_batch};
 use timecoin_protocol::transaction::{Transaction, TransactionBody, spend_digest};
 use timecoin_testkit::Team;
+
+const SECRET: u8 = 7;
 
 fn checks(transaction: &Transaction) -> Vec<SignatureCheck> {
     let mut checks = Vec::new();
@@ -62,6 +68,22 @@ fn of_unchecked_pair(members: [PublicKey; 2]) -> Transaction {
     Transaction::new(body, vec![pair, sign(members[0]), sign(members[1])])
 }
 
+/// Returns a payment of a group of 1 of 2, signed by `member`, whose scalar is [`SECRET`]. The slot of `absent` is empty.
+fn of_one_signer(member: PublicKey, absent: PublicKey) -> Transaction {
+    let mut members = [member, absent];
+    members.sort();
+    let body = TransactionBody { signers: vec![unchecked_key(1, &members)], ..payment().body.clone() };
+    let digest = member_digest(&spend_digest(&body.txid(), &GENESIS), &body.signers[0]);
+    // This signs by hand, since no seed gives a key of mixed order.
+    let (secret, nonce) = (Scalar::from(SECRET), Scalar::from(11_u8));
+    let r = (ED25519_BASEPOINT_POINT * nonce).compress().0;
+    let k = Scalar::from_bytes_mod_order_wide(&Sha512::digest([r, member.0, digest].concat()).into());
+    let signature = Signature([r, (nonce + k * secret).to_bytes()].concat().try_into().unwrap());
+    let pair = Signature([members[0].0, members[1].0].concat().try_into().unwrap());
+    let slots = members.map(|key| if key == member { signature } else { ABSENT });
+    Transaction::new(body, vec![pair, slots[0], slots[1]])
+}
+
 #[test]
 fn good_and_bad_entries_are_those_of_the_vectors_k_5_k_6() {
     let team = Team::new(2, 3);
@@ -74,7 +96,13 @@ fn good_and_bad_entries_are_those_of_the_vectors_k_5_k_6() {
     };
     let other_members = Team::new(2, 4).entry(&digest, &[0, 1]).slots()[..5].to_vec();
     let of_laxer_group = Team::new(1, 3).entry(&digest, &[0]).slots()[2];
+    let point = ED25519_BASEPOINT_POINT * Scalar::from(SECRET);
+    let [of_prime_order, of_mixed_order] = [point, point + EIGHT_TORSION[1]].map(|point| PublicKey(point.compress().0));
+    let no_point =
+        (2..).map(|byte| [byte; 32]).find(|bytes| CompressedEdwardsY(*bytes).decompress().is_none()).unwrap();
     let cases = [
+        ("valid: an absent member that is no point", of_one_signer(of_prime_order, PublicKey(no_point))),
+        ("valid: a member of mixed order", of_one_signer(of_mixed_order, low)),
         ("valid: 2 of 3", good.clone()),
         ("valid: 3 of 3 where 2 suffice", signed_by(&team, &[0, 1, 2])),
         ("valid: 1 of 2", signed_by(&Team::new(1, 2), &[1])),

@@ -8,6 +8,7 @@ mod fees;
 mod genesis;
 mod groups;
 mod headers;
+mod ids;
 mod parts;
 mod properties;
 mod receipts;

@@ -11,7 +11,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey, Signature};
 use timecoin_protocol::ledger::{
     BlockDelta, BlockError, BlockParts, ChainState, TransactionError, Transfer, UtxoSetHash, apply_block, build_block,
-    check_transfer, genesis_state,
+    check_transfer, genesis_state, unspent,
 };
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody, Utxo};
 use timecoin_protocol::validator::{Height, Round};
@@ -139,7 +139,7 @@ impl Chain {
     /// Validates one transaction at a height.
     pub fn check_at(&self, transaction: &Transaction, next: Height) -> Result<Transfer, TransactionError> {
         let state = ChainState { height: Height(next.0 - 1), ..self.state.clone() };
-        let find = |outpoint: &OutPoint| Ok(self.utxos.get(outpoint).copied());
+        let find = |outpoint: &OutPoint| unspent(&self.utxos, outpoint);
         check_transfer(transaction, &state, &self.genesis.params, find).unwrap()
     }
 

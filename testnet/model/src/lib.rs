@@ -11,6 +11,7 @@ mod chance;
 pub mod check;
 pub mod clock;
 pub mod compose;
+pub mod ids;
 pub mod losing;
 pub mod paying;
 pub mod print;

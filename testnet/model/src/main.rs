@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
 use timecoin_model::check::{Limits, Order, Outcome, check_composed_in, check_in};
+use timecoin_model::ids::UsingIds;
 use timecoin_model::losing::Losing;
 use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::upgrading::Upgrading;
@@ -83,6 +84,8 @@ enum What {
     },
     /// Checks a validator that loses its blocks, or moves with a stale export.
     LostBlocks,
+    /// Checks id coins across the change to rule set 5.
+    Ids,
     /// Checks weights and seats under rule set 3, with three keys.
     Weights {
         /// Maximum number of bonds that are made or withdrawn.
@@ -102,6 +105,7 @@ fn main() -> ExitCode {
         }
         What::Upgrade { faulty_proposes } => check_in(order, Upgrading::new(faulty_proposes), limits),
         What::LostBlocks => check_in(order, Losing::default(), limits),
+        What::Ids => check_in(order, UsingIds::default(), limits),
         What::Weights { changes } => check_in(order, Weighing::new(changes), limits),
         What::Payments { begin, payments, blocks, rounds, crashes, noise, exact, walk: seed } => {
             let paying = Paying::new(paying::Bounds { begin, payments, blocks, rounds, crashes, noise, exact });

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 use timecoin_model::agreement::{Agreeing, Bounds};
 use timecoin_model::check::{Limits, Outcome, check, check_composed};
+use timecoin_model::ids::UsingIds;
 use timecoin_model::losing::Losing;
 use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::upgrading::Upgrading;
@@ -49,6 +50,8 @@ enum Look {
     Losing,
     /// All states of three keys under rule set 3.
     Weighing,
+    /// All states of an id.
+    Ids,
 }
 
 impl Look {
@@ -60,6 +63,7 @@ impl Look {
             Self::Upgrading => check(Upgrading::new(false), LIMITS),
             Self::Losing => check(Losing::default(), LIMITS),
             Self::Weighing => check(Weighing::new(1), LIMITS),
+            Self::Ids => check(UsingIds::default(), LIMITS),
             Self::Composed(bounds) => check_composed(Paying::new(bounds), LIMITS),
         }
     }
@@ -71,6 +75,7 @@ impl Look {
             Self::Upgrading => "`model upgrade`".to_owned(),
             Self::Losing => "`model lost-blocks`".to_owned(),
             Self::Weighing => "`model weights`".to_owned(),
+            Self::Ids => "`model ids`".to_owned(),
             Self::Composed(_) => "`model payments`, all states".to_owned(),
             Self::Paying(bounds) if bounds.begin == Begin::Genesis => "`model payments`".to_owned(),
             Self::Paying(bounds) => {
@@ -123,6 +128,7 @@ const fn look(mutation: Mutation) -> (&'static str, Look) {
         | Mutation::AbsentWeightStays
         | Mutation::WeightAboveBond => ("V-6", Look::Weighing),
         Mutation::SeatsAloneVote => ("E-6", Look::Weighing),
+        Mutation::UsedIdUnspent | Mutation::IdWithoutOwner => ("L-14", Look::Ids),
     }
 }
 

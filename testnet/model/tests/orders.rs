@@ -5,6 +5,7 @@ use std::time::Duration;
 use timecoin_harness::heavy;
 use timecoin_model::agreement::{self, Agreeing};
 use timecoin_model::check::{Limits, Order, Outcome, check_in};
+use timecoin_model::ids::UsingIds;
 use timecoin_model::losing::Losing;
 use timecoin_model::paying::{self, Begin, Paying};
 use timecoin_model::upgrading::Upgrading;
@@ -73,5 +74,11 @@ fn lost_blocks_and_stale_exports_never_make_a_validator_contradict_itself_d_16()
 fn weight_follows_presence_in_steps_and_no_set_is_left_to_seats_v_6_v_7() {
     let _permit = heavy();
     let outcome = same_in_both_orders(|order| check_in(order, Weighing::new(1), LIMITS));
+    assert!(outcome.is_proof(), "{outcome}");
+}
+
+#[test]
+fn an_id_is_used_once_and_only_by_its_owner_l_14() {
+    let outcome = same_in_both_orders(|order| check_in(order, UsingIds::default(), LIMITS));
     assert!(outcome.is_proof(), "{outcome}");
 }

@@ -2,6 +2,7 @@
 
 use super::chance::mix;
 use super::strangers::{self, Step};
+use timecoin_protocol::genesis::FirstRules;
 use timecoin_protocol::rules::RuleSet;
 
 /// The accidents of a run, in addition to the faults of its [`Scenario`](super::Scenario). Those
@@ -26,6 +27,10 @@ pub struct Accidents {
     pub pool_transactions_max: Option<u64>,
     /// Number of payments whose memo only rule set 2 allows.
     pub long_memos: usize,
+    /// Whether payments with id coins race each other. They are valid only from rule set 5 on.
+    pub ids: bool,
+    /// The rule set with which the network begins.
+    pub first_rules: FirstRules,
     /// The steps of each stranger. With strangers the nodes always list their rules, which then
     /// change.
     pub strangers: Vec<Vec<Step>>,
@@ -48,6 +53,11 @@ impl Accidents {
             1 => 2,
             _ => 0,
         };
+        let first_rules = match count(213, 3) {
+            1 => RuleSet::GROUPS.into(),
+            2 => RuleSet::NEWEST.into(),
+            _ => FirstRules::default(),
+        };
         Self {
             lost_data: count(200, 3),
             histories_left_behind: count(201, 6),
@@ -56,6 +66,8 @@ impl Accidents {
             launch_wait_ms: u64::from(count(207, 8)) * 12_000,
             pool_transactions_max: (count(203, 4) > 0).then_some(12),
             long_memos: if count(204, 2) > 0 { 3 } else { 0 },
+            ids: count(212, 2) > 0 || first_rules != FirstRules::default(),
+            first_rules,
             strangers: strangers::draw(seed),
             rules_max: None,
             upkeep_jobs: 2 * count(208, 3),

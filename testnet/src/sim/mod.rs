@@ -23,6 +23,7 @@ mod checks;
 mod disk;
 mod far;
 mod figures;
+mod ids;
 pub mod life;
 mod network;
 mod node;

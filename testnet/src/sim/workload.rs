@@ -11,8 +11,8 @@ use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction};
 use timecoin_testkit::{Team, coin, devnet, genesis_output, key, spend};
 
-const COIN_UNITS: u64 = 10_000_000_000;
-const FEE_UNITS: u64 = 12_000;
+pub(super) const COIN_UNITS: u64 = 10_000_000_000;
+pub(super) const FEE_UNITS: u64 = 12_000;
 /// Smallest change that can pay the fee and two outputs above dust.
 const SPENDABLE_UNITS_MIN: u64 = 2 * FEE_UNITS;
 const LONG_MEMO_BYTES: usize = 140;
@@ -56,7 +56,7 @@ pub(super) struct Submission {
 }
 
 impl Submission {
-    const fn new(at_ms: u64, node: usize, transaction: Transaction) -> Self {
+    pub const fn new(at_ms: u64, node: usize, transaction: Transaction) -> Self {
         Self { at_ms, node, transaction, handed_in: false }
     }
 }
@@ -82,6 +82,10 @@ pub(super) struct Workload {
     pub long_memos: Vec<Txid>,
     /// For each coin of the group, the payments that spend it. They are valid only from rule set 4 on.
     pub group_spends: Vec<Vec<Txid>>,
+    /// For each id, the payments of its owner that spend it. They are valid only from rule set 5 on.
+    pub id_spends: Vec<Vec<Txid>>,
+    /// Payments that spend the id of a stranger, and so are never valid.
+    pub thefts: Vec<Txid>,
     /// Bonds that are made and withdrawn.
     pub moves: Vec<BondMove>,
     /// Double spends. Exactly one side of each must become final.

@@ -39,7 +39,6 @@ async fn deal_with_group(wallet: &Path, package: Option<PathBuf>, timed: &Path) 
     let url = endpoints.nodes[0].rpc.clone().unwrap();
     let client = NodeClient::connect(&url.replacen("http", "ws", 1)).await.unwrap();
     let ask = async |method, params| client.call::<Value>(method, params).await.unwrap();
-    within("rule set 4", async || (ask("getblockchaininfo", json!([])).await["rules"]["set"] == 4).then_some(())).await;
 
     let isolated = |program: &Path| {
         let mut command = command(program);
@@ -98,7 +97,9 @@ async fn flood(old: &Path, new: &Path) {
     const MESSAGES: u64 = 2_500;
     let directory = tempfile::tempdir().unwrap();
     let pinned = options(4, directory.path(), 1_000, None);
-    let with = |program: &Path| ClusterOptions { program: program.to_owned(), ..pinned.clone() };
+    // The last release has no such flag, and always begins at set 1.
+    let rules = (old == new).then_some(1);
+    let with = |program: &Path| ClusterOptions { program: program.to_owned(), rules, ..pinned.clone() };
     let mut cluster = Cluster::start(&with(old)).await.unwrap();
     cluster.add_follower(&with(new), 1_024).await.unwrap();
     let endpoints = cluster.endpoints().clone();

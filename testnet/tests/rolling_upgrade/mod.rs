@@ -6,6 +6,7 @@
 #![cfg(unix)]
 
 mod groups;
+mod ids;
 mod stopped;
 mod wallets;
 
@@ -58,8 +59,8 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     let directory = tempfile::tempdir().unwrap();
     let new = ClusterOptions { program, ..options(nodes, directory.path(), 12, Some("node.archive=true")) };
     let rules_before: u64 = 2;
-    let unpinned = ClusterOptions { program: released.clone().unwrap_or(new.program.clone()), ..new.clone() };
-    let mut old = unpinned.clone();
+    let rules = released.is_none().then_some(1);
+    let mut old = ClusterOptions { program: released.clone().unwrap_or(new.program.clone()), rules, ..new.clone() };
     old.settings.push(format!("consensus.rules_max={rules_before}"));
     let cluster = Cluster::start(&old).await.unwrap();
     let endpoints = cluster.endpoints().clone();
@@ -109,12 +110,6 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         fleet.install(node, &new).await.unwrap();
     }
     await_info(&fleet, 1, "the newest rule set", |info| info["rules"]["set"] == RuleSet::NEWEST.number()).await;
-    if released.is_some() {
-        // The last release knows the newest rules, so the way back is still open.
-        next_epoch(&fleet).await;
-        fleet.install(0, &unpinned).await.unwrap();
-        assert_eq!(next_epoch(&fleet).await["rules"]["set"], RuleSet::NEWEST.number());
-    }
     let receipt_after = receipt(&fleet).await;
 
     traffic.stop();

@@ -42,17 +42,23 @@ fn the_number_of_threads_changes_nothing() {
 fn nothing_is_violated_under_faults() {
     let _permit = heavy();
     let runs_with_groups = AtomicUsize::new(0);
+    let runs_that_gain_ids = AtomicUsize::new(0);
     let sets = Mutex::new(SetFigures::default());
     let run_seed = |seed| {
-        let (report, figures) = sim::run(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None)?;
+        let accidents = Accidents::from_seed(seed);
+        let (report, figures) = sim::run(&Scenario::from_seed(seed), &accidents, None)?;
         sets.lock().unwrap().add(figures);
-        runs_with_groups.fetch_add(usize::from(report.count(Fault::RulesChanged) >= 3), Ordering::Relaxed);
+        let rules = u64::from(accidents.first_rules.0) + report.count(Fault::RulesChanged);
+        runs_with_groups.fetch_add(usize::from(rules >= 4), Ordering::Relaxed);
+        let gains_ids = accidents.ids && accidents.first_rules.0 < 5 && rules >= 5;
+        runs_that_gain_ids.fetch_add(usize::from(gains_ids), Ordering::Relaxed);
         Ok(report)
     };
     let outcome = run_each(0..60, 2, run_seed, |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     // Only runs that reach rule set 4 settle the payments of the group (L-13).
     assert!(runs_with_groups.load(Ordering::Relaxed) > 5, "{runs_with_groups:?}");
+    assert!(runs_that_gain_ids.load(Ordering::Relaxed) > 5, "{runs_that_gain_ids:?}");
     // Weights move (V-6), strangers come and go, and few runs leave the assumption (V-8).
     let sets = sets.into_inner().unwrap();
     assert!(sets.steps_up > 20 && sets.steps_down > 20 && sets.seats > 20, "{sets}");
@@ -448,5 +454,21 @@ fn payments_that_no_pool_has_room_for_are_settled_on_slow_links_in_the_shortest_
 fn the_data_that_comes_back_has_the_last_block_d_16() {
     let mut accidents = Accidents::from_seed(2_939);
     accidents.rules_max = RuleSet::new(4);
+    accidents.ids = false;
+    accidents.first_rules = RuleSet::FIRST.into();
     sim::run(&Scenario::from_seed(2_939), &accidents, None).unwrap();
+}
+
+/// The locks of a loser stay on its id, so only a block can settle the retry, or rivals that have split the votes.
+#[test]
+fn retries_and_rivals_of_an_id_settle_within_three_blocks_l_14_f_1_p_3() {
+    let _permit = heavy();
+    let mut accidents = Accidents::default();
+    accidents.ids = true;
+    accidents.first_rules = RuleSet::IDS.into();
+    let only_ids = |seed| Scenario { payments: 0, double_spends: 0, ..Scenario::calm(seed) };
+    let outcome = run_each(0..40, 2, |seed| run_with(&only_ids(seed), &accidents), |_| {});
+    assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
+    let report = outcome.report;
+    assert!(report.by_block > 10 && report.finality(100) <= 3_000, "{}, {report}", report.finality(100));
 }

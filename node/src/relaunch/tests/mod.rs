@@ -276,3 +276,22 @@ fn a_survivor_with_a_gap_exports_after_its_earlier_validators_have_left_d_28() {
     survivor.export.headers.drain(9..20);
     settle(&[survivor], &[]).unwrap();
 }
+
+#[test]
+fn an_id_is_carried_once_and_is_nobodys_balance_l_14() {
+    let mut chain = OldChain::under(timecoin_protocol::rules::RuleSet::IDS);
+    let network = chain.genesis.hash();
+    let pay = |tag, number| {
+        let id = OutPoint::id([tag; 12], &Owner::from(&user(0).public()));
+        let inputs = [(id, 0), (timecoin_testkit::genesis_output(&network, number), COIN)];
+        spend(inputs, [coin(&user(1).public(), COIN - FEE)], "", &[&user(0)], &network)
+    };
+    let [in_block, again, won, lost, unnamed] = [pay(1, 0), pay(1, 1), pay(2, 2), pay(2, 3), pay(3, 4)];
+    chain.add_block(&[&in_block, &unnamed], false);
+    let survivor = chain.export(0).heard(Commit, &won, QUORUM).heard(Prepare, &lost, QUORUM);
+    let outcome = settle(&[survivor.heard(Prepare, &again, QUORUM)], &[]).unwrap();
+    assert_eq!(outcome.carried.txids, ids(&[&won]));
+    let allotment = outcome.balances.allot(&[], Amount::ZERO).unwrap();
+    assert!(allotment.outputs.contains(&coin(&user(1).public(), 3 * (COIN - FEE))));
+    assert_eq!(allotment.dust.owners, 0);
+}

@@ -12,6 +12,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::{BlockDelta, BlockParts, ChainState, build_block, genesis_state};
 use timecoin_protocol::receipt::{Receipt, ReceiptNetwork, ReceiptProof};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::trust::{SignedHeader, TrustedSet};
 use timecoin_protocol::validator::Round;
@@ -43,8 +44,14 @@ pub struct OldChain {
 impl OldChain {
     /// Returns a chain without blocks, whose epochs close at every fourth block.
     pub fn new() -> Self {
+        Self::under(RuleSet::FIRST)
+    }
+
+    /// Returns such a chain that begins with `rules`.
+    pub fn under(rules: RuleSet) -> Self {
         let coins = (0..6).map(|_| coin(&user(0).public(), COIN));
         let genesis = devnet("old", 4, coins.chain((0..4).map(|it| bond(validator(it).public(), BOND_UNITS_MIN))));
+        let genesis = Genesis { rules: rules.into(), ..genesis };
         let state = genesis_state(&genesis).unwrap();
         Self { ledger: MemoryLedger::new(genesis.utxos()), genesis, state, headers: Vec::new() }
     }

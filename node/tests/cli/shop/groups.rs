@@ -18,10 +18,6 @@ const PAGE: &str = include_str!("../../../docs/GROUPS.md");
 /// The numbers of the members' keys. No other test money belongs to them.
 const MEMBERS: [u16; 3] = [11, 12, 13];
 
-fn await_groups(net: &Net) {
-    until("rule set 4", || net.call("getblockchaininfo", json!([]))["rules"]["set"] == 4);
-}
-
 fn group_of(need: usize, numbers: impl IntoIterator<Item = u16>) -> Group {
     let mut members: Vec<PublicKey> = numbers.into_iter().map(|number| key(number).public()).collect();
     members.sort();
@@ -47,7 +43,6 @@ fn found(net: &Net, need: usize, numbers: impl IntoIterator<Item = u16>) -> Stri
 fn with_team() -> (Net, String) {
     let net = Net::new();
     let address = found(&net, 2, MEMBERS);
-    await_groups(&net);
     (net, address)
 }
 
@@ -103,7 +98,6 @@ fn the_guide_pays_bonds_earns_and_moves_to_a_new_group() {
     follow("1. Exchange public keys", 1);
     let address = team(&net, "address").first_line();
     net.send(RICH, &address, "1500");
-    await_groups(&net);
     assert!(follow("2. Make a test payment", 0).out.contains("1 of 2 signatures"));
 
     let members = [
@@ -177,7 +171,10 @@ fn members_that_are_repeated_groups_no_keys_or_of_small_order_are_refused() {
 #[test]
 fn before_rule_set_4_the_money_is_frozen_and_every_command_says_so() {
     // The first epoch outlasts the test.
-    let net = Net::with(|genesis| (genesis.params.epoch_blocks, genesis.params.unbonding_blocks) = (10_000, 30_000));
+    let net = Net::with(|genesis| {
+        genesis.rules = timecoin_protocol::rules::RuleSet::PRESENCE.into();
+        (genesis.params.epoch_blocks, genesis.params.unbonding_blocks) = (10_000, 30_000);
+    });
     let address = found(&net, 2, MEMBERS);
     let made = net.cli("wallet group main.json --network mainnet --need 2 11.pub 12.pub").ok().err;
     assert!(made.contains("2027-04-01") && made.contains("one lost key"), "{made}");
@@ -313,7 +310,6 @@ fn the_largest_group_pays_requests_refunds_lists_and_all_its_coins() {
     let net = Net::new();
     let numbers = 11..27;
     let address = found(&net, 2, numbers);
-    await_groups(&net);
     let received = net.send(ANN, &address, "3");
     let request = net.cli(&format!("request {} --amount 2", net.address(SHOP))).first_line();
     let rows: String = (0..300).map(|row| format!("{},0.01\n", net.address(100 + row))).collect();

@@ -16,6 +16,7 @@ mod gateway;
 mod giving_up;
 mod groups;
 mod halts;
+mod ids;
 mod input;
 mod kills;
 mod lies;

@@ -199,7 +199,6 @@ fn a_payment_whose_output_is_lost_ends_with_0() {
 #[test]
 fn the_wallet_keeps_to_the_limits_that_the_node_names() {
     let net = Net::new();
-    until("rule set 2", || net.call("getblockchaininfo", json!([]))["rules"]["memo_bytes_max"] == 256);
     let line = format!("{} pay timecoin:{}?amount=1&reference={}", by(ANN), net.address(SHOP), "x".repeat(256));
     let mut stricter = net.call("getblockchaininfo", json!([]))["rules"].clone();
     let mut shorter = stricter.clone();

@@ -117,7 +117,6 @@ fn a_pin_goes_only_to_the_token_with_the_key_and_is_typed_once_for_a_file() {
 
     net.cli("wallet group team.json --network devnet --need 2 money.pem other.pem").ok();
     net.send(RICH, &net.cli("--keystore team.json address").first_line(), "100");
-    until("rule set 4", || net.call("getblockchaininfo", json!([]))["rules"]["set"] == 4);
     let rows: String = (0..600).map(|row| format!("{},0.01\n", net.address(100 + row))).collect();
     std::fs::write(net.path("list.csv"), rows).unwrap();
     net.cli("--keystore team.json send-many list.csv --id list --yes --unsigned pay.json").ok();

@@ -67,18 +67,18 @@ fn a_directory_migrates_with_the_first_block_of_rule_set_3_and_not_before_u_7() 
 }
 
 #[test]
-fn the_first_block_of_rule_set_4_raises_the_version_u_7() {
+fn the_first_block_of_rule_sets_4_and_5_raises_the_version_u_7() {
     let solo = Solo::new(5);
     let mut versions = Vec::new();
-    for height in change_of_rules(&solo)..change_of_rules(&solo) + 8 {
+    for height in change_of_rules(&solo)..change_of_rules(&solo) + 13 {
         let machine = stopped_at(&solo, height);
         let version = machine.version();
         let reader = machine.start(&solo).unwrap().reader;
         let rules = RuleSet::after(&reader.block(reader.tip()).unwrap().unwrap().block.coinbase);
-        assert_eq!(version, if rules >= Some(RuleSet::GROUPS) { 13 } else { 12 }, "{height}");
+        assert_eq!(version, 9 + rules.unwrap().number(), "{height}");
         versions.push(version);
     }
-    assert!(versions.contains(&12) && versions.contains(&13));
+    assert!([12, 13, 14].iter().all(|version| versions.contains(version)));
 }
 
 /// Covers the migration, and the step from one segment to the next.

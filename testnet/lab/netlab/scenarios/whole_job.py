@@ -16,7 +16,7 @@ def whole_job(lab: Lab, validators: Sequence[Node], seed: Node | None, followers
 
     `seed` is the only bootstrap peer. Without one, the genesis file names all validators.
 
-    The short epochs take the network on to rule set 3, where absent weight fades (V-6). A step is 1/240 of a bond
+    In the short epochs, absent weight fades (V-6). A step is 1/240 of a bond
     here, and a scenario has at most 12 epochs, so fading cannot make up for a validator that is cut off.
     """
     through = addresses([seed]) if seed else None

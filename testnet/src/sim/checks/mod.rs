@@ -274,13 +274,18 @@ impl Checks {
         if let Some(txid) = workload.long_memos.iter().find(|txid| has_changed != everywhere(txid)) {
             return Err(format!("payment {txid} with a long memo is committed on {:?}", self.committed.get(txid)));
         }
-        // Each coin of the group must be spent once under rule set 4, and not before (L-13).
-        let spends = usize::from(self.sets.now.rules >= RuleSet::GROUPS);
-        for txids in &workload.group_spends {
-            let committed = txids.iter().filter(|txid| self.committed.contains_key(*txid)).count();
-            if committed != spends || txids.iter().filter(|txid| everywhere(txid)).count() != spends {
-                return Err(format!("of the group's payments {txids:?}, not {spends} is committed everywhere"));
+        // Each coin of the group must be spent once under rule set 4, each id under set 5, and none before (L-13, L-14).
+        for (rivals, first_rules) in [(&workload.group_spends, RuleSet::GROUPS), (&workload.id_spends, RuleSet::IDS)] {
+            let spends = usize::from(self.sets.now.rules >= first_rules);
+            for txids in rivals {
+                let committed = txids.iter().filter(|txid| self.committed.contains_key(*txid)).count();
+                if committed != spends || txids.iter().filter(|txid| everywhere(txid)).count() != spends {
+                    return Err(format!("of the rivals {txids:?}, not {spends} is committed everywhere"));
+                }
             }
+        }
+        if let Some(txid) = workload.thefts.iter().find(|txid| self.finals.contains(*txid)) {
+            return Err(format!("payment {txid} has used the id of a stranger"));
         }
         for (left, right) in &workload.pairs {
             let (left_seen, right_seen) = (self.committed.contains_key(left), self.committed.contains_key(right));

@@ -71,7 +71,7 @@ impl Sets {
             bonds: BTreeMap::new(),
             offenders: BTreeSet::new(),
             signed: BTreeSet::new(),
-            now: Opening { epoch: Epoch(0), rules: RuleSet::FIRST, set, next, signed },
+            now: Opening { epoch: Epoch(0), rules: genesis.first_rules().unwrap_or(RuleSet::FIRST), set, next, signed },
             past: BTreeMap::new(),
             figures: SetFigures::default(),
         };

@@ -16,6 +16,7 @@ use super::byzantine::{Habits, Knowledge, Liar};
 use super::chance::Chance;
 use super::checks::Checks;
 use super::figures::SetFigures;
+use super::ids::IdPayers;
 use super::network::{Cut, FaultyLinks};
 use super::node::Node;
 use super::purse::Purse;
@@ -130,9 +131,14 @@ impl World {
     pub fn new(scenario: Scenario, accidents: Accidents, print: Option<Print>) -> Result<Self, Violation> {
         let mut chance = Chance::new(scenario.seed);
         let mut genesis = workload::genesis(&scenario, START_MS + accidents.launch_wait_ms);
+        genesis.rules = accidents.first_rules;
+        let id_payers = accidents.ids.then(|| IdPayers::add_to(&mut genesis));
         let purse = (!accidents.strangers.is_empty()).then(|| Purse::add_to(&mut genesis));
         let genesis = Arc::new(genesis);
-        let workload = Workload::draw(&genesis, &scenario, accidents.long_memos, &mut chance);
+        let mut workload = Workload::draw(&genesis, &scenario, accidents.long_memos, &mut chance);
+        if let Some(payers) = id_payers {
+            payers.plan(&mut workload, &genesis.hash(), &scenario, &mut chance);
+        }
         let count = scenario.weights.len();
         let nodes =
             (0..count).map(|index| Node::new(Arc::clone(&genesis), timecoin_testkit::key(1, index), chance.bytes()));

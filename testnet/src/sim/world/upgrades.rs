@@ -16,7 +16,9 @@ impl World {
     /// Returns the rule set of an older program, chosen by `bits`.
     fn older_rules(&self, bits: u64) -> RuleSet {
         let older = u64::from(self.newest_rules().number() - 1).max(1);
-        u32::try_from(1 + bits % older).ok().and_then(RuleSet::new).unwrap_or(RuleSet::FIRST)
+        // A program that lacks the first rules refuses the network (G-4).
+        let number = u32::try_from(1 + bits % older).unwrap_or_default().max(self.accidents.first_rules.0);
+        RuleSet::new(number).unwrap_or(RuleSet::FIRST)
     }
 
     /// Gives half of the nodes an older program, and plans their upgrades.
