@@ -34,7 +34,7 @@ pub struct Params {
 
 /// Everything that defines a network.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "Description", into = "Description")]
 pub struct Genesis {
     /// Human-readable name.
     pub name: String,
@@ -43,7 +43,6 @@ pub struct Genesis {
     /// Start time of the network, in milliseconds since 1970 UTC.
     pub time_ms: u64,
     /// The rule set of the first epoch.
-    #[serde(default, skip_serializing_if = "FirstRules::is_unnamed")]
     pub rules: FirstRules,
     /// Fixed rules.
     pub params: Params,
@@ -51,9 +50,40 @@ pub struct Genesis {
     pub outputs: Vec<Output>,
 }
 
+/// A genesis as it is encoded and written to files, with its first rules as the last output (G-4). A field of their own
+/// would be skipped by wallets that do not know it, and these would compute the hash of another network.
+#[derive(Debug, Decode, serde::Serialize, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Description {
+    /// As in [`Genesis`].
+    pub name: String,
+    /// As in [`Genesis`].
+    pub network: NetworkKind,
+    /// As in [`Genesis`].
+    pub time_ms: u64,
+    /// As in [`Genesis`].
+    pub params: Params,
+    /// The initial outputs, and then the mark of the first rules, unless those are set 1.
+    pub outputs: Vec<Output>,
+}
+
+impl From<Genesis> for Description {
+    fn from(Genesis { name, network, time_ms, rules, params, mut outputs }: Genesis) -> Self {
+        outputs.extend(rules.mark());
+        Self { name, network, time_ms, params, outputs }
+    }
+}
+
+impl From<Description> for Genesis {
+    fn from(Description { name, network, time_ms, params, mut outputs }: Description) -> Self {
+        let rules = outputs.last().and_then(FirstRules::marked_by);
+        outputs.pop_if(|_| rules.is_some());
+        Self { name, network, time_ms, rules: rules.unwrap_or_default(), params, outputs }
+    }
+}
+
 /// The number of the rule set with which a network begins (G-4). Wallets also work with one that they do not know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(transparent)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FirstRules(pub u32);
 
 impl Default for FirstRules {
@@ -91,6 +121,7 @@ impl FirstRules {
     }
 }
 
+// A relaunch may have a million outputs, so they are not copied into a `Description`.
 impl Encode for Genesis {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let mark = self.rules.mark();
@@ -102,10 +133,7 @@ impl Encode for Genesis {
 
 impl<C> Decode<C> for Genesis {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (name, network, time_ms, params, mut outputs): (_, _, _, _, Vec<Output>) = Decode::decode(decoder)?;
-        let rules = outputs.last().and_then(FirstRules::marked_by);
-        outputs.pop_if(|_| rules.is_some());
-        Ok(Self { name, network, time_ms, rules: rules.unwrap_or_default(), params, outputs })
+        Description::decode(decoder).map(Self::from)
     }
 }
 

@@ -191,15 +191,15 @@ impl RpcError {
                     "nothing was paid; the wallet was given a wrong input amount: ask another \
                      node for the outputs",
                 ),
-                Refusal::Invalid(TransactionError::GroupNotAllowed(_) | TransactionError::IdNotAllowed { .. }) => plain(
-                    code::VERIFY_REJECTED,
-                    "nothing was paid yet; if `getblockchaininfo` shows earlier `rules`, send it again once they have changed",
-                ),
-                // Fees, sizes and the release of bonds depend on the height.
+                // Rules, fees and the release of bonds depend on the height.
                 Refusal::Invalid(_) if !synced => plain(
                     code::VERIFY_REJECTED,
                     "this node is not current, and may judge by outdated rules; ask a current node before you change the \
                      transaction",
+                ),
+                Refusal::Invalid(TransactionError::GroupNotAllowed(_) | TransactionError::IdNotAllowed { .. }) => plain(
+                    code::VERIFY_REJECTED,
+                    "nothing was paid yet; if `getblockchaininfo` shows earlier `rules`, send it again once they have changed",
                 ),
                 Refusal::Invalid(_) => plain(code::VERIFY_REJECTED, "the transaction must be changed; it cannot become valid by waiting"),
                 Refusal::MissingInput(outpoint) if !synced => Self::new(
@@ -217,8 +217,7 @@ impl RpcError {
                 .with("outpoint", outpoint.to_string()),
                 Refusal::IdUsed(outpoint) => plain(code::VERIFY_REJECTED, ID_USED_HINT).with("outpoint", outpoint.to_string()),
                 Refusal::SpentByFinal { outpoint, by } => {
-                    let hint = "a final transaction spent this input; build a transaction with other inputs";
-                    plain(code::VERIFY_REJECTED, if outpoint.is_id() { ID_USED_HINT } else { hint })
+                    plain(code::VERIFY_REJECTED, if outpoint.is_id() { ID_USED_HINT } else { super::rejection::LOST_HINT })
                         .with("outpoint", outpoint.to_string())
                         .with("conflict", by.to_string())
                 }

@@ -12,8 +12,12 @@ use timecoin_protocol::hash::Txid;
 /// Advice for a payment that was only dropped here.
 const DROPPED_HINT: &str = "it can still become final, so do not pay with other coins: send it again later, or replace \
                             it with a payment that spends the same coins and pays a higher fee";
+/// Advice for a payment that conflicts with a final one. The winner may be another try of it, which only the id stops.
+pub(super) const LOST_HINT: &str =
+    "a final transaction spent one of its inputs; build a transaction with other inputs, but keep any id coin";
 /// Advice for a payment whose ancestor conflicts with a final payment.
-const LOST_ANCESTOR_HINT: &str = "a transaction that it builds on lost a conflict; build a new one with other inputs";
+const LOST_ANCESTOR_HINT: &str =
+    "a transaction that it builds on lost a conflict; build a transaction with other inputs, but keep any id coin";
 
 /// Returns whether a payment or its ancestor is known to conflict with a final payment.
 pub(super) fn is_never_final(view: &View, reason: &RejectReason) -> bool {
@@ -42,7 +46,7 @@ pub(super) fn text(reason: &RejectReason) -> String {
 /// Returns advice for a wallet about a rejection.
 pub(super) const fn hint(reason: &RejectReason, is_never_final: bool) -> &'static str {
     match reason {
-        RejectReason::Conflict(_) => "another transaction spent the same money; build a new one with other inputs",
+        RejectReason::Conflict(_) => LOST_HINT,
         RejectReason::Ancestor(_) if is_never_final => LOST_ANCESTOR_HINT,
         RejectReason::Expired => {
             "it can still become final, or be in a block that this node does not have, so do not pay with other coins: \

@@ -161,6 +161,11 @@ impl StepContext<'_> {
         self.read(crate::ledger::unspent(self.ledger, outpoint)).flatten()
     }
 
+    /// Returns the height of the block in which `spender` has spent an id coin. The entry outlasts the block.
+    pub fn used_by(&mut self, coin: &OutPoint, spender: &Txid) -> Option<Height> {
+        self.read(crate::ledger::used_by(self.ledger, coin, spender)).flatten()
+    }
+
     /// Returns the height of the block that has a transaction.
     pub fn committed_at(&mut self, txid: &Txid) -> Option<Height> {
         self.read(self.ledger.committed_at(txid)).flatten()

@@ -34,3 +34,13 @@ pub(super) fn entry_of_use(spender: &Txid, height: Height) -> Utxo {
     let start = Owner(spender.0.first_chunk().copied().unwrap_or_default());
     Utxo { output: Output { amount: Amount::ZERO, lock: Lock::Address(start) }, height: height.0, coinbase: false }
 }
+
+/// Returns the height of the block in which `spender` has spent the id `coin`, if it has.
+pub(crate) fn used_by(
+    utxos: &(impl UtxoSet + ?Sized),
+    coin: &OutPoint,
+    spender: &Txid,
+) -> Result<Option<Height>, Unavailable> {
+    let entry = utxos.utxo(coin)?;
+    Ok(entry.map(|entry| Height(entry.height)).filter(|height| entry == Some(entry_of_use(spender, *height))))
+}

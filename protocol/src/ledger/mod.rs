@@ -28,6 +28,7 @@ pub use error::{BlockError, TransactionError};
 pub(crate) use fee::policy;
 pub use fee::{fee_at, fee_ceiling, fee_rate_milli, priced_bytes};
 pub use ids::unspent;
+pub(crate) use ids::used_by;
 pub use multiset::UtxoSetHash;
 pub use signers::Signers;
 pub use state::{BlockDelta, CarriedState, ChainState, Offender, genesis_state};

@@ -70,8 +70,10 @@ async fn get_paid(wallet: &Path, package: Option<PathBuf>, timed: &Path) {
         assert!(payee(export).out.contains(&txid), "{export}");
     }
     payee(&format!("receipt {txid} --output receipt.txt"));
-    let verified = payee(&format!("verify receipt.txt --genesis {}", endpoints.genesis_hash)).out;
-    assert!(verified.contains(&endpoints.accounts[0].address), "{verified}");
+    for genesis in [&endpoints.genesis_hash.to_string(), "net/genesis.toml"] {
+        let verified = payee(&format!("verify receipt.txt --genesis {genesis}")).out;
+        assert!(verified.contains(&endpoints.accounts[0].address), "{verified}");
+    }
     payee(&format!("refund {txid}"));
     await_refund().await;
     if let Some(package) = package
@@ -109,7 +111,7 @@ async fn the_node_of_a_release_refuses_a_network_that_begins_at_a_set_which_it_l
     let options = ClusterOptions { program: new, ..options(1, &home.path().join("net"), 5, None) };
     let cluster = Cluster::start(&options).await.unwrap();
     let old = |line: &str| run(command(&old).args(line.split(' ')).current_dir(&home));
-    old("init --dir by-file --genesis net/genesis.toml").fails_with("rules");
+    old("init --dir by-file --genesis net/genesis.toml").fails_with("output");
     old(&format!("init --dir by-peer --bootstrap {}", cluster.endpoints().nodes[0].addresses[0])).fails_with("invalid");
     assert!(cluster.stop().await);
 }

@@ -83,8 +83,12 @@ pub fn offset_minutes(zone: &str) -> Option<i64> {
     let (hours, minutes) = match digits.split_once(':') {
         Some(parts) => parts,
         None if digits.len() == 4 => digits.split_at_checked(2)?,
-        None => (digits, "0"),
+        None => (digits, "00"),
     };
+    // `+013` is a slip, and not 13 hours.
+    if hours.len() > 2 || minutes.len() != 2 {
+        return None;
+    }
     let hours = hours.parse::<u8>().ok().filter(|hours| *hours < 24)?;
     let minutes = minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?;
     Some(sign * (i64::from(hours) * 60 + i64::from(minutes)))

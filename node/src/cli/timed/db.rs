@@ -43,7 +43,8 @@ pub enum DbCommand {
     Compact(FileFlags),
     /// Remove old blocks, also on a full disk. They are gone for good, so an archive refuses.
     Prune(Prune),
-    /// Store further blocks in blocks/, which needs fewer writes. From rule set 3 on, every node does.
+    /// Store further blocks in blocks/, which needs fewer writes. From rule set 3 on, every node does. Programs that
+    /// cannot read them then refuse the directory.
     Migrate(FileFlags),
 }
 
@@ -371,8 +372,8 @@ fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     let (config, maintenance) = open(flags)?;
     let is_changed = maintenance.migrate(&read_genesis(&config.genesis)?)?;
     output.result(&json!({"event": "migrated", "changed": is_changed}), || match is_changed {
-        true => "new blocks go to blocks/".to_owned(),
-        false => "the files have the latest layouts already; nothing was changed".to_owned(),
+        true => "new blocks go to blocks/; programs that cannot read them now refuse this directory".to_owned(),
+        false => "new blocks go to blocks/ already; nothing was changed".to_owned(),
     });
     Ok(Exit::Ok)
 }

@@ -13,13 +13,13 @@ use timecoin_api::{IdSpend, Ids, StatusName};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{ID_INDEX, OutPoint};
 
-/// Maximum number of coins in a call.
-const IDS_MAX: usize = 1_000;
+/// Maximum number of coins in a call. So many fit into a request at the public endpoint.
+const IDS_MAX: usize = 500;
 
 methods![Method {
     name: "getids",
     about: "Returns the spend of each of some id coins, from the pool or from any block, even one that this node lacks.",
-    params: &[required("ids", "array", "up to 1000 coins, each as the 64 digits that stand in the place of a txid")],
+    params: &[required("ids", "array", "up to 500 coins, each as the 64 digits that stand in the place of a txid")],
     result: "their spends",
     errors: &[code::INVALID_PARAMETER],
     example: r#"[["0102030405060708090a0b0c1e5c461202a3c2e7e6130903e6cb465caea1c206"]]"#,
@@ -55,13 +55,14 @@ fn ids(context: &Context, args: &Args) -> Result<Ids, RpcError> {
     Ok(Ids { spends: coins.iter().map(spend).collect::<Result<_, RpcError>>()?, current, tip: tip(context, None) })
 }
 
-/// Returns a spender for each id coin that the owners of `coins` spend in the pool. A final one beats its rivals.
+/// Returns a spender for each of `coins` that has one in the pool. A final one beats its rivals.
 fn spenders_in<'a>(pool: &'a Pool, coins: &[OutPoint]) -> HashMap<OutPoint, &'a PoolEntry> {
     // The owner of an id coin signs its spend, and the pool is indexed by signer.
     let owners: HashSet<_> = coins.iter().filter_map(OutPoint::id_output).map(|coin| *coin.lock.owner()).collect();
+    let wanted: HashSet<_> = coins.iter().collect();
     let mut spenders = HashMap::new();
     for entry in owners.into_iter().flat_map(|owner| pool.indexed(Some(owner))).chain(pool.unindexed()) {
-        for coin in entry.transaction.body.outpoints().filter(|input| input.is_id()) {
+        for coin in entry.transaction.body.outpoints().filter(|input| input.is_id() && wanted.contains(input)) {
             let spender = spenders.entry(*coin).or_insert(entry);
             if status_name(&entry.status).is_final() {
                 *spender = entry;

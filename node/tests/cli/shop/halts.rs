@@ -104,8 +104,11 @@ fn a_third_of_the_weight_is_bonded_for_a_new_key_only_through_its_node_v_8() {
         let info = net.cli(&format!("--json {own} getblockchaininfo"));
         info.code == 0 && info.json()["initialblockdownload"] == false && info.json()["current"] == true
     });
-    rich(&format!("{own} {bond} --unsigned bond.json")).ok();
+    let tried = rich(&format!("{own} {bond} --id b --unsigned bond.json")).first_line();
     rich("sign bond.json --yes").ok();
+    // With a try that can still succeed, "bond less" would bond twice.
+    let repeated = rich(&format!("{bond} --id b"));
+    assert!(repeated.code == 1 && repeated.err.contains(&tried), "{}", repeated.err);
     rich("submit bond.json").fails_with(HALT);
     rich(&format!("{own} submit bond.json")).ok();
 }

@@ -54,6 +54,9 @@ fn every_node_refuses_a_used_id_and_names_its_spender_l_14() {
     for options in ["", &options] {
         let refused = refusal(&net, options, &again);
         assert!(refused.to_string().contains("id-used"), "{refused}");
+        // The late node lacks the block, and must not tell the payer that a rival has won.
+        let repeated = refusal(&net, options, &paid).to_string();
+        assert!(repeated.contains("committed"), "{repeated}");
         assert_eq!(net.cli(&format!("--json {options} listunspent {nobody}")).json(), json!([]));
         assert_eq!(refusal(&net, options, &payment(&net, 2, 1))["allowed"], true);
     }
@@ -84,8 +87,15 @@ fn a_final_payment_uses_its_id_before_any_block_has_it() {
     );
     let refused = refusal(&net, "", &payment(&net, 1, 1));
     assert!(refused.to_string().contains("id-used"), "{refused}");
-    let too_many = block_on(net.client(&net.url()).call("getids", json!([vec![id(1).txid; 1_001]])));
-    assert!(too_many.unwrap_err().to_string().contains("1000"));
+    // The loser's money is gone too, and comes first. New money without the id would pay twice.
+    let network = net.genesis.hash();
+    let inputs = [(genesis_output(&network, 3), 100 * TIME), (id(1), 0)];
+    let outputs = [coin(&key(SHOP).public(), 100 * TIME - 2 * FEE)];
+    let rival = timecoin_testkit::spend(inputs, outputs, "", &[&key(ANN), &key(BOB)], &network);
+    let refused = net.cli(&format!("sendrawtransaction {}", hex_of(&rival)));
+    refused.fails_with("keep any id coin");
+    let too_many = block_on(net.client(&net.url()).call("getids", json!([vec![id(1).txid; 501]])));
+    assert!(too_many.unwrap_err().to_string().contains("500"));
 }
 
 #[test]

@@ -285,7 +285,7 @@ fn missing(txid: &Txid, input: OutPoint, cx: &mut StepContext<'_>) -> Refusal {
         (Some(height), _) => Refusal::Committed(height),
         (None, Some(by)) => Refusal::SpentByFinal { outpoint: input, by },
         // An id coin has no parent to wait for.
-        (None, None) if input.is_id() => Refusal::IdUsed(input),
+        (None, None) if input.is_id() => cx.used_by(&input, txid).map_or(Refusal::IdUsed(input), Refusal::Committed),
         (None, None) => Refusal::MissingInput(input),
     }
 }

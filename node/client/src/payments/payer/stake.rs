@@ -33,7 +33,9 @@ impl Chain {
 /// Adds to such a refusal that an earlier attempt can still succeed, so that the user can cancel it.
 pub(super) fn naming_attempt(refusal: Error, resumed: Option<&Record>) -> Error {
     match (refusal, resumed) {
-        (Error::Input(why), Some(record)) if !record.live().is_empty() => unfinished(record, why),
+        (Error::Input(why) | Error::Usage { fact: why, .. }, Some(record)) if !record.live().is_empty() => {
+            unfinished(record, why)
+        }
         (refusal, _) => refusal,
     }
 }
