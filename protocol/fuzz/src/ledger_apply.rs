@@ -2,7 +2,7 @@
 //! and have the expected effect, only rewards may create money, and modified blocks must be
 //! refused. One validator is an offender, to cover burning. Id coins can be spent from one of the first blocks on.
 
-use crate::network::{coins_of, genesis_coins, network};
+use crate::network::{coins_of, genesis_coins, id_coins, network};
 use crate::payments::{Coin, transaction};
 use crate::script::Script;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use timecoin_protocol::ledger::{
     BlockDelta, BlockParts, ChainState, Offender, UtxoSetHash, apply_block, build_block, check_transfer, unspent,
 };
 use timecoin_protocol::rules::RuleSet;
-use timecoin_protocol::transaction::{ID_TAG_BYTES, Lock, OutPoint, Output, Transaction, Utxo};
+use timecoin_protocol::transaction::{Lock, OutPoint, Output, Transaction, Utxo};
 use timecoin_protocol::validator::{Height, Round};
 
 /// Maximum number of blocks per run.
@@ -40,10 +40,7 @@ pub fn run(bytes: &[u8]) {
     let offenders = Arc::new([(network().validators[0].public(), offender)].into());
     let state = ChainState { offenders, ..network().state.clone() };
     let mut chain = Chain { state, utxos: network().utxos.clone(), coins: genesis_coins() };
-    for owner in network().wallets.iter().take(2).map(Owner::from) {
-        let ids = [1, 2].map(|tag| OutPoint::id([tag; ID_TAG_BYTES], &owner));
-        chain.coins.extend(ids.map(|id| (id, Output { amount: Amount::ZERO, lock: Lock::Address(owner) })));
-    }
+    chain.coins.extend(id_coins());
     for height in 0..BLOCKS_MAX {
         if height == bytes.len() % 3 {
             chain.state.rules = RuleSet::IDS;

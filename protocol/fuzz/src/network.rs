@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::LazyLock;
 use timecoin_protocol::address::Owner;
-use timecoin_protocol::amount::UNITS_PER_TIME;
+use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
-use timecoin_protocol::transaction::{OutPoint, Output, Utxo};
+use timecoin_protocol::transaction::{ID_TAG_BYTES, Lock, OutPoint, Output, Utxo};
 use timecoin_testkit::{Network, bond, coin, devnet};
 
 /// Number of validators.
@@ -72,6 +72,17 @@ pub fn network() -> &'static World {
 #[must_use]
 pub fn genesis_coins() -> Vec<(OutPoint, Output)> {
     network().utxos.iter().map(|(outpoint, utxo)| (*outpoint, utxo.output)).collect()
+}
+
+/// Returns two id coins (L-14) for each of two wallets.
+#[must_use]
+pub fn id_coins() -> Vec<(OutPoint, Output)> {
+    let of = |owner| {
+        [1, 2].map(|tag| {
+            (OutPoint::id([tag; ID_TAG_BYTES], &owner), Output { amount: Amount::ZERO, lock: Lock::Address(owner) })
+        })
+    };
+    network().wallets.iter().take(2).map(Owner::from).flat_map(of).collect()
 }
 
 /// Returns a transaction's outputs with their outpoints.

@@ -70,12 +70,28 @@ fn the_usual_heights_and_seals_end_epochs() {
         bytes.extend([0x61, 0]);
         bytes.extend(height.repeat(2));
     }
-    let epochs = timecoin_fuzz::engine_step::run_to_epoch(&bytes);
+    let epochs = timecoin_fuzz::engine_step::play(&bytes).epochs;
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/engine_step/epochs-end");
     if std::env::var_os("TIMECOIN_WRITE_SEEDS").is_some() {
         fs::write(&path, &bytes).unwrap();
     }
     assert!(epochs >= 2, "{epochs} epochs ended");
+    assert_eq!(fs::read(path).unwrap(), bytes);
+}
+
+/// Two payments with other money race for an id, and a third tries it after the block and a restart.
+/// `TIMECOIN_WRITE_SEEDS=1` writes the script.
+#[test]
+fn rivals_for_an_id_are_in_the_corpus_l_14() {
+    // The first id coin follows the twelve outputs of genesis.
+    let payment = |coin| [6, 0, 1, coin, 12, 0, 0, 0, 0, 0, 0];
+    let heights = [0x60, 0xff, 0, 0, 0, 0, 0].repeat(2);
+    let bytes = [&[0, 8][..], &payment(0), &payment(1), &heights, &[30], &payment(2), &heights].concat();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/engine_step/rivals-for-an-id");
+    if std::env::var_os("TIMECOIN_WRITE_SEEDS").is_some() {
+        fs::write(&path, &bytes).unwrap();
+    }
+    assert_eq!(timecoin_fuzz::engine_step::play(&bytes).ids, 1);
     assert_eq!(fs::read(path).unwrap(), bytes);
 }
 

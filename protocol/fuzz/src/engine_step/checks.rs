@@ -44,6 +44,8 @@ pub struct Checks {
     verdicts: BTreeSet<u64>,
     /// Transactions committed since the last start.
     committed: BTreeSet<Txid>,
+    /// The spender of each id coin that a durable block has used.
+    pub used_ids: BTreeMap<OutPoint, Txid>,
 }
 
 /// The node's Commit votes and its prevoted uncertified transactions, which must never
@@ -119,6 +121,7 @@ impl Checks {
             waiting: BTreeMap::new(),
             verdicts: BTreeSet::new(),
             committed: BTreeSet::new(),
+            used_ids: BTreeMap::new(),
         }
     }
 
@@ -155,6 +158,7 @@ impl Checks {
                 Record::Locked { epoch, locks } => locks.iter().for_each(|lock| self.lock(*epoch, *lock)),
                 Record::Prevotes(height, round, block, proof) => self.proof(*height, *round, *block, proof),
                 Record::Votes(batch) => self.count(batch),
+                Record::Block(block) => block.block.transactions.iter().for_each(|payment| self.use_ids(payment)),
                 _ => {}
             }
         }
@@ -172,6 +176,14 @@ impl Checks {
     fn lock(&mut self, epoch: Epoch, (outpoint, txid): (OutPoint, Txid)) {
         let first = *self.locked.entry((epoch, outpoint)).or_insert(txid);
         assert_eq!(first, txid, "{outpoint} is locked a second time (F-1)");
+    }
+
+    /// L-14: the chain has one spend of an id coin.
+    fn use_ids(&mut self, payment: &Transaction) {
+        for coin in payment.body.outpoints().filter(|input| input.is_id()) {
+            let first = *self.used_ids.entry(*coin).or_insert_with(|| payment.txid());
+            assert_eq!(first, payment.txid(), "{coin} is used a second time (L-14)");
+        }
     }
 
     fn proof(&mut self, height: Height, round: Round, block: BlockHash, proof: &[CommitSignature]) {

@@ -21,11 +21,20 @@ const STEPS_MAX: usize = 256;
 
 /// Plays the script.
 pub fn run(bytes: &[u8]) {
-    run_to_epoch(bytes);
+    play(bytes);
 }
 
-/// Plays the script and returns the number of epochs completed.
-pub fn run_to_epoch(bytes: &[u8]) -> u64 {
+/// How far a script has come.
+#[derive(Clone, Copy, Debug)]
+pub struct Reached {
+    /// The number of completed epochs.
+    pub epochs: u64,
+    /// The number of id coins that blocks have spent.
+    pub ids: usize,
+}
+
+/// Plays the script, and returns how far it has come.
+pub fn play(bytes: &[u8]) -> Reached {
     let script = &mut Script::new(bytes);
     let mut node = Node::new(script);
     for _ in 0..STEPS_MAX {
@@ -36,7 +45,7 @@ pub fn run_to_epoch(bytes: &[u8]) -> u64 {
     }
     node.end_turn();
     node.restart(false);
-    node.engine.chain_state().epoch.0
+    Reached { epochs: node.engine.chain_state().epoch.0, ids: node.checks.used_ids.len() }
 }
 
 /// Runs one script step. If its high bit is set, its messages share a turn with the next step.

@@ -1,7 +1,7 @@
 //! The node under test: an engine, its disk, and what the others have seen of it.
 
 use super::checks::Checks;
-use crate::network::{coins_of, genesis_coins, network};
+use crate::network::{coins_of, genesis_coins, id_coins, network};
 use crate::payments::Coin;
 use crate::script::Script;
 use std::collections::BTreeMap;
@@ -13,10 +13,11 @@ use timecoin_protocol::finality::Seal;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::ledger::Unavailable;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::snow::{Sampling, Termination, Thresholds};
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::wire::{Request, Vote};
-use timecoin_testkit::{Host, select};
+use timecoin_testkit::{Host, Network, select};
 
 /// Maximum number of unanswered requests. Beyond this, the oldest fails.
 const PENDING_MAX: usize = 32;
@@ -28,6 +29,8 @@ const TURNS_AT_ONCE_MAX: usize = 100;
 /// The node.
 pub struct Node {
     host: Host<MemoryLedger>,
+    /// The network, with the rules of its first epoch.
+    begun: Network,
     key: &'static SecretKey,
     tuning: Tuning,
     pub checks: Checks,
@@ -46,9 +49,8 @@ pub struct Node {
     pub commit: Option<Commit>,
 }
 
-fn tuning(script: &mut Script<'_>) -> Tuning {
+fn tuning(bits: u8) -> Tuning {
     let mut tuning = Tuning::default();
-    let bits = script.byte();
     if bits & 1 != 0 {
         (tuning.pool_transactions_max, tuning.pool_bytes_max) = (6, 2_000);
     }
@@ -85,16 +87,23 @@ impl Node {
     pub fn new(script: &mut Script<'_>) -> Self {
         let network = network();
         let key = &network.validators[script.below(4)];
-        let tuning = tuning(script);
-        let engine = network.engine(key, tuning.clone(), Past::default());
+        let bits = script.byte();
+        let tuning = tuning(bits);
+        let (mut begun, mut coins) = (Network::clone(network), genesis_coins());
+        if bits & 8 != 0 {
+            begun.state.rules = RuleSet::IDS;
+            coins.extend(id_coins());
+        }
+        let engine = begun.engine(key, tuning.clone(), Past::default());
         let mut node = Self {
             host: Host::new(engine, network.start()),
+            begun,
             key,
             checks: Checks::new(key.public(), tuning.clone()),
             tuning,
             inputs: Vec::new(),
             tags: 0,
-            coins: genesis_coins(),
+            coins,
             transactions: Vec::new(),
             blocks: Vec::new(),
             seals: Vec::new(),
@@ -251,7 +260,7 @@ impl Node {
         self.inputs.clear();
         self.pending.clear();
         self.checks.died();
-        let fresh = network().engine(self.key, self.tuning.clone(), Past::default());
+        let fresh = self.begun.engine(self.key, self.tuning.clone(), Past::default());
         self.take(|host| host.restart(fresh));
     }
 }
