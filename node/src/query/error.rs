@@ -9,6 +9,9 @@ use timecoin_protocol::codec::DecodeError;
 use timecoin_protocol::engine::{Refusal, RejectReason};
 use timecoin_protocol::ledger::TransactionError;
 
+/// The advice for a payment that conflicts with a final one. The winner may be another try, which only the id stops.
+pub(super) const LOST_HINT: &str =
+    "a final transaction spent one of its inputs; build a transaction with other inputs, but keep any id coin";
 /// The advice for a payment whose id coin is spent. Other inputs would pay a second time.
 const ID_USED_HINT: &str = "do not pay again without this id: `getids` names the transaction that has used it";
 
@@ -217,7 +220,7 @@ impl RpcError {
                 .with("outpoint", outpoint.to_string()),
                 Refusal::IdUsed(outpoint) => plain(code::VERIFY_REJECTED, ID_USED_HINT).with("outpoint", outpoint.to_string()),
                 Refusal::SpentByFinal { outpoint, by } => {
-                    plain(code::VERIFY_REJECTED, if outpoint.is_id() { ID_USED_HINT } else { super::rejection::LOST_HINT })
+                    plain(code::VERIFY_REJECTED, if outpoint.is_id() { ID_USED_HINT } else { LOST_HINT })
                         .with("outpoint", outpoint.to_string())
                         .with("conflict", by.to_string())
                 }

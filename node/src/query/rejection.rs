@@ -3,7 +3,7 @@
 //! Only a conflict with a final payment is for good. Any other rejection concerns this node's pool
 //! alone: other nodes may hold the payment, and anyone may send it again.
 
-use super::error::reject_reason;
+use super::error::{LOST_HINT, reject_reason};
 use crate::view::View;
 use timecoin_api::{self as api, StatusName};
 use timecoin_protocol::engine::{RejectReason, Status};
@@ -12,9 +12,6 @@ use timecoin_protocol::hash::Txid;
 /// Advice for a payment that was only dropped here.
 const DROPPED_HINT: &str = "it can still become final, so do not pay with other coins: send it again later, or replace \
                             it with a payment that spends the same coins and pays a higher fee";
-/// Advice for a payment that conflicts with a final one. The winner may be another try of it, which only the id stops.
-pub(super) const LOST_HINT: &str =
-    "a final transaction spent one of its inputs; build a transaction with other inputs, but keep any id coin";
 /// Advice for a payment whose ancestor conflicts with a final payment.
 const LOST_ANCESTOR_HINT: &str =
     "a transaction that it builds on lost a conflict; build a transaction with other inputs, but keep any id coin";

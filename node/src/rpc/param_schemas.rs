@@ -22,7 +22,7 @@ fn contents(name: &str) -> Value {
         |fields: Value, required: &[&str]| json!({"type": "object", "properties": fields, "required": required});
     let coin = object(json!({"txid": text, "vout": integer, "amount": units, "amount_text": text}), &["txid", "vout"]);
     match name {
-        "address" | "addresses" | "rawtxs" | "signers" | "txids" => json!({"items": text}),
+        "address" | "addresses" | "ids" | "rawtxs" | "signers" | "txids" => json!({"items": text}),
         "before" => object(json!({"height": integer, "position": integer}), &["height", "position"]),
         "inputs" => json!({"items": {"anyOf": [coin, text]}}),
         "memo" => object(json!({"hex": text}), &["hex"]),
