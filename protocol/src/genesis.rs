@@ -11,11 +11,11 @@ use crate::transaction::{Lock, OutPoint, Output, Utxo};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
-use bincode::de::Decoder;
-use bincode::enc::Encoder;
-use bincode::error::{DecodeError, EncodeError};
 
-/// Start of the owner of the output that names the first rule set (G-4). The set's number follows.
+/// Start of the owner of the mark, the output that names the first rule set (G-4). The set's number follows.
+///
+/// A field of its own would change the frozen encoding (U-2), and wallets that skip it in a file would compute another
+/// hash. The mark holds nothing, so a node that does not know it refuses the network (G-3), instead of running set 1.
 const RULES_MARK: [u8; 16] = *b"timecoin 1 rules";
 
 /// Rules that each network chooses at genesis.
@@ -33,8 +33,8 @@ pub struct Params {
 }
 
 /// Everything that defines a network.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(from = "Description", into = "Description")]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Genesis {
     /// Human-readable name.
     pub name: String,
@@ -42,102 +42,11 @@ pub struct Genesis {
     pub network: NetworkKind,
     /// Start time of the network, in milliseconds since 1970 UTC.
     pub time_ms: u64,
-    /// The rule set of the first epoch.
-    pub rules: FirstRules,
     /// Fixed rules.
     pub params: Params,
-    /// Initial outputs, including the bonds of the first validators.
+    /// Initial outputs, including the bonds of the first validators, and any mark of the first rules (G-4).
     pub outputs: Vec<Output>,
 }
-
-/// A genesis as it is encoded and written to files, with its first rules as the last output (G-4). A field of their own
-/// would be skipped by wallets that do not know it, and these would compute the hash of another network.
-#[derive(Debug, Decode, serde::Serialize, serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Description {
-    /// As in [`Genesis`].
-    pub name: String,
-    /// As in [`Genesis`].
-    pub network: NetworkKind,
-    /// As in [`Genesis`].
-    pub time_ms: u64,
-    /// As in [`Genesis`].
-    pub params: Params,
-    /// The initial outputs, and then the mark of the first rules, unless those are set 1.
-    pub outputs: Vec<Output>,
-}
-
-impl From<Genesis> for Description {
-    fn from(Genesis { name, network, time_ms, rules, params, mut outputs }: Genesis) -> Self {
-        outputs.extend(rules.mark());
-        Self { name, network, time_ms, params, outputs }
-    }
-}
-
-impl From<Description> for Genesis {
-    fn from(Description { name, network, time_ms, params, mut outputs }: Description) -> Self {
-        let rules = outputs.last().and_then(FirstRules::marked_by);
-        outputs.pop_if(|_| rules.is_some());
-        Self { name, network, time_ms, rules: rules.unwrap_or_default(), params, outputs }
-    }
-}
-
-/// The number of the rule set with which a network begins (G-4). Wallets also work with one that they do not know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FirstRules(pub u32);
-
-impl Default for FirstRules {
-    fn default() -> Self {
-        RuleSet::FIRST.into()
-    }
-}
-
-impl From<RuleSet> for FirstRules {
-    fn from(set: RuleSet) -> Self {
-        Self(set.number())
-    }
-}
-
-impl FirstRules {
-    /// Returns whether this is set 1, which a description does not name.
-    #[must_use]
-    pub const fn is_unnamed(&self) -> bool {
-        self.0 == RuleSet::FIRST.number()
-    }
-
-    /// Returns the output that stands for the set in the encoding, which is frozen (U-2). It holds nothing, so a node
-    /// that does not know it refuses the network as invalid (G-3), instead of running it under set 1.
-    fn mark(self) -> Option<Output> {
-        let mut owner = Owner([0; 20]);
-        let (start, number) = owner.0.split_at_mut(RULES_MARK.len());
-        start.copy_from_slice(&RULES_MARK);
-        number.copy_from_slice(&self.0.to_le_bytes());
-        (!self.is_unnamed()).then_some(Output { amount: Amount::ZERO, lock: Lock::Address(owner) })
-    }
-
-    fn marked_by(output: &Output) -> Option<Self> {
-        let rules = Self(u32::from_le_bytes(*output.lock.owner().0.last_chunk()?));
-        (rules.mark() == Some(*output)).then_some(rules)
-    }
-}
-
-// A relaunch may have a million outputs, so they are not copied into a `Description`.
-impl Encode for Genesis {
-    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let mark = self.rules.mark();
-        let count = self.outputs.len() + usize::from(mark.is_some());
-        (&self.name, self.network, self.time_ms, &self.params, count).encode(encoder)?;
-        self.outputs.iter().chain(&mark).try_for_each(|output| output.encode(encoder))
-    }
-}
-
-impl<C> Decode<C> for Genesis {
-    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        Description::decode(decoder).map(Self::from)
-    }
-}
-
-bincode::impl_borrow_decode!(Genesis);
 
 /// An error in a genesis description (G-3). Output indices start at 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -206,6 +115,20 @@ impl NetworkKind {
     }
 }
 
+fn mark(number: u32) -> Output {
+    let mut owner = Owner([0; 20]);
+    let (start, end) = owner.0.split_at_mut(RULES_MARK.len());
+    start.copy_from_slice(&RULES_MARK);
+    end.copy_from_slice(&number.to_le_bytes());
+    Output { amount: Amount::ZERO, lock: Lock::Address(owner) }
+}
+
+/// Returns the number of the rule set that an output names, if it is a mark.
+fn marked_rules(output: &Output) -> Option<u32> {
+    let number = u32::from_le_bytes(*output.lock.owner().0.last_chunk()?);
+    (*output == mark(number)).then_some(number)
+}
+
 impl Genesis {
     /// Returns the genesis hash, which is part of every signature, protocol name and topic.
     #[must_use]
@@ -217,7 +140,7 @@ impl Genesis {
     /// `(genesis hash, i)`.
     pub fn utxos(&self) -> impl Iterator<Item = (OutPoint, Utxo)> + '_ {
         let txid = Txid(self.hash().0);
-        (0_u32..).zip(&self.outputs).map(move |(index, output)| {
+        (0_u32..).zip(&self.outputs).filter(|(_, output)| marked_rules(output).is_none()).map(move |(index, output)| {
             (OutPoint { txid, index }, Utxo { output: *output, height: 0, coinbase: false })
         })
     }
@@ -227,7 +150,16 @@ impl Genesis {
     /// # Errors
     /// This program does not know it.
     pub fn first_rules(&self) -> Result<RuleSet, GenesisError> {
-        RuleSet::new(self.rules.0).ok_or(GenesisError::UnknownRules(self.rules.0))
+        let Some(number) = self.outputs.iter().find_map(marked_rules) else { return Ok(RuleSet::FIRST) };
+        RuleSet::new(number).ok_or(GenesisError::UnknownRules(number))
+    }
+
+    /// Makes `rules` the rule set of the first epoch (G-4). That changes the hash.
+    pub fn begin_with(&mut self, rules: RuleSet) {
+        self.outputs.retain(|output| marked_rules(output).is_none());
+        if rules != RuleSet::FIRST {
+            self.outputs.push(mark(rules.number()));
+        }
     }
 
     /// Validates the description (G-3) and returns the sum of all outputs.
@@ -244,9 +176,12 @@ impl Genesis {
             return Err(GenesisError::UnbondingTooShort { found: self.params.unbonding_blocks, needed });
         }
         let mut validators: BTreeSet<PublicKey> = BTreeSet::new();
+        // A second mark is dust.
+        let mark = self.outputs.iter().position(|output| marked_rules(output).is_some());
         for (output, Output { amount, lock }) in self.outputs.iter().enumerate() {
             let found = amount.units();
             match lock {
+                _ if Some(output) == mark => {}
                 // No dust (L-4).
                 _ if found < DUST_UNITS => return Err(GenesisError::Dust { output, found }),
                 // Only a withdrawal creates unbonding outputs (L-9).

@@ -40,7 +40,7 @@
 //! }));
 //! let params = Params { block_interval_ms: 1_000, block_reward_units: 0, unbonding_blocks: 180, epoch_blocks: 60 };
 //! let time_ms = 1_700_000_000_000;
-//! let genesis = Arc::new(Genesis { name: "example".into(), network: NetworkKind::Devnet, time_ms, rules: Default::default(), params, outputs });
+//! let genesis = Arc::new(Genesis { name: "example".into(), network: NetworkKind::Devnet, time_ms, params, outputs });
 //! let now = Time(0).plus_ms(time_ms);
 //!
 //! let mut nodes = Vec::new();

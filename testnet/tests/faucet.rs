@@ -1,7 +1,7 @@
 //! Tests `timed faucet` with a program, a browser and a repeated claim.
 #![cfg(unix)]
 
-use crate::support::timed;
+use crate::support::{TESTNET, timed};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -126,7 +126,7 @@ fn a_visitor_whose_payment_had_an_unknown_outcome_asks_again_beside_others_and_i
 fn a_faucet_pays_everybody_once() {
     let home = tempfile::tempdir().unwrap();
     let directory = home.path().join("network");
-    let mut up = command(timed());
+    let mut up = command(TESTNET);
     up.args(["up", "--nodes", "1", "--block-time", "200", "--dir"]).arg(&directory).arg("--timed").arg(timed());
     let mut up = Process::start(&mut up);
     while !up.line().expect("up ended by itself").contains("Ctrl-C") {}

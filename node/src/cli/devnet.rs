@@ -120,9 +120,10 @@ impl NodeKeys {
     }
 }
 
-/// Returns the parser of `--rules`.
-pub fn known_rules() -> clap::builder::RangedI64ValueParser<u32> {
-    clap::value_parser!(u32).range(1..=i64::from(RuleSet::NEWEST.number()))
+/// Reads the value of `--rules`.
+pub fn known_rules(text: &str) -> Result<RuleSet, String> {
+    let rules = text.trim().parse().ok().and_then(RuleSet::new);
+    rules.ok_or_else(|| format!("this program knows the rule sets 1 to {}", RuleSet::NEWEST))
 }
 
 /// The keys and genesis of a new network.
@@ -150,11 +151,10 @@ impl Devnet {
         });
         let funded = funded_keys(&phrase);
         let funds = funded.iter().map(|key| Output { amount: FUNDS, lock: Lock::Address(Owner::from(&key.public())) });
-        let genesis = Genesis {
+        let mut genesis = Genesis {
             name: name.to_owned(),
             network: NetworkKind::Devnet,
             time_ms: date().millis(),
-            rules: RuleSet::NEWEST.into(),
             params: Params {
                 block_interval_ms,
                 block_reward_units: REWARD.units(),
@@ -163,6 +163,7 @@ impl Devnet {
             },
             outputs: bonds.chain(funds).collect(),
         };
+        genesis.begin_with(RuleSet::NEWEST);
         Self { phrase, nodes, genesis, bootstrap: Vec::new() }
     }
 
@@ -205,14 +206,15 @@ impl Devnet {
         validators: Option<u8>,
         block_time_ms: Option<u64>,
         epoch_blocks: Option<u64>,
-        rules: Option<u32>,
+        rules: Option<RuleSet>,
     ) -> Result<(), Misuse> {
         let nodes = u64::try_from(self.nodes.len()).unwrap_or(u64::MAX);
+        let number = |rules: RuleSet| u64::from(rules.number());
         let fixed = [
             ("--validators", validators.map(u64::from), nodes),
             ("--block-time", block_time_ms, self.genesis.params.block_interval_ms),
             ("--epoch-blocks", epoch_blocks, self.genesis.params.epoch_blocks),
-            ("--rules", rules.map(u64::from), self.genesis.rules.0.into()),
+            ("--rules", rules.map(number), self.genesis.first_rules().map_or(0, number)),
         ];
         for (flag, wanted, found) in fixed {
             if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {

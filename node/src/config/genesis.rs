@@ -11,7 +11,7 @@ use std::path::Path;
 use timecoin_client::text::{json_fault, parse_toml, read_text};
 use timecoin_client::wallet::read_page_url;
 use timecoin_protocol::address::NetworkKind;
-use timecoin_protocol::genesis::{Description, Genesis, Params};
+use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::transaction::Output;
 use timecoin_protocol::trust::Checkpoint;
 
@@ -82,7 +82,7 @@ impl GenesisFile {
     fn from_fields(fields: Fields) -> Result<Self, String> {
         let Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs } = fields;
         Ok(Self {
-            genesis: Description { name, network, time_ms, params, outputs }.into(),
+            genesis: Genesis { name, network, time_ms, params, outputs },
             bootstrap: parse_all("bootstrap", &bootstrap, bootstrap_list)?.concat(),
             checkpoints: parse_all("checkpoints", &checkpoints, checkpoint)?,
             faucet: faucet.as_deref().map(faucet_url).transpose().map_err(|why| format!("faucet: {why}"))?,
@@ -96,7 +96,7 @@ impl GenesisFile {
     /// An amount or time is too large for TOML (above 2^63 - 1).
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let Self { genesis, bootstrap, checkpoints, faucet, wallet } = self.clone();
-        let Description { name, network, time_ms, params, outputs } = genesis.into();
+        let Genesis { name, network, time_ms, params, outputs } = genesis;
         let bootstrap = bootstrap.iter().map(ToString::to_string).collect();
         let checkpoints = checkpoints.iter().map(ToString::to_string).collect();
         toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs })

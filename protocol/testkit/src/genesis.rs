@@ -3,7 +3,7 @@
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::Header;
-use timecoin_protocol::genesis::{FirstRules, Genesis, Params};
+use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::hash::{BlockHash, Hash, MerkleRoot};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::transaction::{Lock, Output};
@@ -38,7 +38,6 @@ pub fn devnet(name: &str, epoch_blocks: u64, outputs: impl IntoIterator<Item = O
         name: name.to_owned(),
         network: NetworkKind::Devnet,
         time_ms: 1_700_000_000_000,
-        rules: FirstRules::default(),
         params: Params {
             block_interval_ms: 1_000,
             block_reward_units: 10_000_000_000,

@@ -66,7 +66,9 @@ pub fn genesis() -> Genesis {
     let bonds = keys().into_iter().map(|key| bond(key.public(), 100_000_000_000));
     let coins = (0..COINS).map(|n| timecoin_testkit::coin(&wallet(n).public(), COIN));
     let genesis = devnet(&format!("engine tests {}", NETWORK.get()), EPOCH_BLOCKS.get(), bonds.chain(coins));
-    Genesis { network: KIND.get(), rules: RULES.get().into(), ..genesis }
+    let mut genesis = Genesis { network: KIND.get(), ..genesis };
+    genesis.begin_with(RULES.get());
+    genesis
 }
 
 fn network() -> Network {

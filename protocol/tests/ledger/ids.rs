@@ -2,15 +2,18 @@
 
 use crate::ledger::support::{BOND, COIN, Chain, FEE, first_output, genesis, key, owner, pay, unbonding};
 use crate::ledger::vectors::check_against;
+use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::codec::{decode, encode};
-use timecoin_protocol::genesis::{FirstRules, Genesis, GenesisError};
+use timecoin_protocol::codec::encode;
+use timecoin_protocol::genesis::GenesisError;
 use timecoin_protocol::ledger::{BlockError, TransactionError, Unavailable, UtxoSet, unspent};
 use timecoin_protocol::rules::RuleSet;
-use timecoin_protocol::transaction::{Input, OutPoint, Transaction, Utxo};
+use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, Utxo};
 
 fn chain_under(rules: RuleSet) -> Chain {
-    Chain::of(Genesis { rules: rules.into(), ..genesis() })
+    let mut genesis = genesis();
+    genesis.begin_with(rules);
+    Chain::of(genesis)
 }
 
 /// Returns an id coin of `key(n)`.
@@ -97,20 +100,28 @@ fn a_failed_read_leaves_no_id_unspent_l_14() {
 }
 
 #[test]
-fn a_description_names_its_first_rules_by_an_output_that_earlier_releases_refuse_g_4() {
+fn a_description_names_its_first_rules_by_one_mark_at_any_position_g_4() {
+    let plain = genesis();
+    assert_eq!(plain.first_rules(), Ok(RuleSet::FIRST));
     for number in [0, 1, 2, RuleSet::NEWEST.number(), RuleSet::NEWEST.number() + 1, u32::MAX] {
-        let named = Genesis { rules: FirstRules(number), ..genesis() };
-        let bytes = encode(&named);
-        assert_eq!(decode::<Genesis>(&bytes, bytes.len()).unwrap(), named);
-        assert_eq!(named.hash() == genesis().hash(), number == 1);
-        assert_eq!(named.check().err(), RuleSet::new(number).is_none().then_some(GenesisError::UnknownRules(number)));
-        assert_eq!((named.supply(), named.utxos().count()), (genesis().supply(), genesis().outputs.len()));
+        let owner = Owner([&b"timecoin 1 rules"[..], &number.to_le_bytes()].concat().try_into().unwrap());
+        let mark = Output { amount: Amount::ZERO, lock: Lock::Address(owner) };
+        let rules = RuleSet::new(number).ok_or(GenesisError::UnknownRules(number));
+        for at in 0..=plain.outputs.len() {
+            let mut named = plain.clone();
+            named.outputs.insert(at, mark);
+            assert_eq!((named.first_rules(), named.check()), (rules.clone(), rules.clone().and(plain.check())));
+            assert!(named.utxos().map(|(_, coin)| coin.output).eq(plain.outputs.iter().copied()));
+            assert!(named.utxos().all(|(place, coin)| named.outputs[place.index as usize] == coin.output));
 
-        // This is how a release without G-4 reads those bytes.
-        let (name, network, time_ms, params, outputs) = decode(&bytes, bytes.len()).unwrap();
-        let read = Genesis { name, network, time_ms, rules: FirstRules(1), params, outputs };
-        assert_eq!(read.hash(), named.hash());
-        assert_eq!(matches!(read.check(), Err(GenesisError::Dust { found: 0, .. })), number != 1);
+            named.outputs.push(mark);
+            assert!(named.check().is_err());
+            named.begin_with(RuleSet::FIRST);
+            assert_eq!(named, plain);
+            // With money, it is an ordinary output, as it was before this rule.
+            named.outputs.insert(at, Output { amount: Amount(COIN), ..mark });
+            assert_eq!((named.first_rules(), named.utxos().count()), (Ok(RuleSet::FIRST), named.outputs.len()));
+        }
     }
 }
 

@@ -56,7 +56,8 @@ impl Default for UsingIds {
         let [validator, owner, stranger] = [0, 1, 2].map(|number| key(1, number));
         let coins = [&owner, &owner, &stranger].map(|key| coin(&key.public(), COIN_UNITS));
         let outputs = coins.into_iter().chain([bond(validator.public(), BOND_UNITS_MIN)]);
-        let genesis = Genesis { rules: RuleSet::GROUPS.into(), ..devnet("ids", 3, outputs) };
+        let mut genesis = devnet("ids", 3, outputs);
+        genesis.begin_with(RuleSet::GROUPS);
         let network = genesis.hash();
         let id = (OutPoint::id([7; 12], &Owner::from(&owner.public())), 0);
         let money = |index| (genesis_output(&network, index), COIN_UNITS);

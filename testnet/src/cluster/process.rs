@@ -237,7 +237,7 @@ fn tail(log: &Path) -> String {
 mod tests {
     use super::*;
 
-    const HELLO: &str = r#"{"network":"n","genesis_hash":"h","peer_id":"p","peers":["/ip4/127.0.0.1/tcp/1"],"rpc":null,"metrics":null}"#;
+    const HELLO: &str = r#"{"network":"n","genesis_hash":"abababababababababababababababababababababababababababababababab","peer_id":"p","peers":["/ip4/127.0.0.1/tcp/1"],"rpc":null,"metrics":null}"#;
 
     async fn start(script: &str) -> (tempfile::TempDir, Result<(NodeProcess, Announcement), Failure>) {
         let directory = tempfile::tempdir().unwrap();

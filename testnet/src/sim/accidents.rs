@@ -2,7 +2,6 @@
 
 use super::chance::mix;
 use super::strangers::{self, Step};
-use timecoin_protocol::genesis::FirstRules;
 use timecoin_protocol::rules::RuleSet;
 
 /// The accidents of a run, in addition to the faults of its [`Scenario`](super::Scenario). Those
@@ -29,8 +28,8 @@ pub struct Accidents {
     pub long_memos: usize,
     /// Whether payments with id coins race each other. They are valid only from rule set 5 on.
     pub ids: bool,
-    /// The rule set with which the network begins.
-    pub first_rules: FirstRules,
+    /// The rule set with which the network begins, if its genesis names one.
+    pub first_rules: Option<RuleSet>,
     /// The steps of each stranger. With strangers the nodes always list their rules, which then
     /// change.
     pub strangers: Vec<Vec<Step>>,
@@ -54,9 +53,9 @@ impl Accidents {
             _ => 0,
         };
         let first_rules = match count(213, 3) {
-            1 => RuleSet::GROUPS.into(),
-            2 => RuleSet::NEWEST.into(),
-            _ => FirstRules::default(),
+            1 => Some(RuleSet::GROUPS),
+            2 => Some(RuleSet::NEWEST),
+            _ => None,
         };
         Self {
             lost_data: count(200, 3),
@@ -66,7 +65,7 @@ impl Accidents {
             launch_wait_ms: u64::from(count(207, 8)) * 12_000,
             pool_transactions_max: (count(203, 4) > 0).then_some(12),
             long_memos: if count(204, 2) > 0 { 3 } else { 0 },
-            ids: count(212, 2) > 0 || first_rules != FirstRules::default(),
+            ids: count(212, 2) > 0 || first_rules.is_some(),
             first_rules,
             strangers: strangers::draw(seed),
             rules_max: None,

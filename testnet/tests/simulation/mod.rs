@@ -48,9 +48,10 @@ fn nothing_is_violated_under_faults() {
         let accidents = Accidents::from_seed(seed);
         let (report, figures) = sim::run(&Scenario::from_seed(seed), &accidents, None)?;
         sets.lock().unwrap().add(figures);
-        let rules = u64::from(accidents.first_rules.0) + report.count(Fault::RulesChanged);
+        let first = accidents.first_rules.map_or(1, RuleSet::number);
+        let rules = u64::from(first) + report.count(Fault::RulesChanged);
         runs_with_groups.fetch_add(usize::from(rules >= 4), Ordering::Relaxed);
-        let gains_ids = accidents.ids && accidents.first_rules.0 < 5 && rules >= 5;
+        let gains_ids = accidents.ids && first < 5 && rules >= 5;
         runs_that_gain_ids.fetch_add(usize::from(gains_ids), Ordering::Relaxed);
         Ok(report)
     };
@@ -455,7 +456,7 @@ fn the_data_that_comes_back_has_the_last_block_d_16() {
     let mut accidents = Accidents::from_seed(2_939);
     accidents.rules_max = RuleSet::new(4);
     accidents.ids = false;
-    accidents.first_rules = RuleSet::FIRST.into();
+    accidents.first_rules = None;
     sim::run(&Scenario::from_seed(2_939), &accidents, None).unwrap();
 }
 
@@ -465,7 +466,7 @@ fn retries_and_rivals_of_an_id_settle_within_three_blocks_l_14_f_1_p_3() {
     let _permit = heavy();
     let mut accidents = Accidents::default();
     accidents.ids = true;
-    accidents.first_rules = RuleSet::IDS.into();
+    accidents.first_rules = Some(RuleSet::IDS);
     let only_ids = |seed| Scenario { payments: 0, double_spends: 0, ..Scenario::calm(seed) };
     let outcome = run_each(0..40, 2, |seed| run_with(&only_ids(seed), &accidents), |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);

@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_client::Client;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
-use timecoin_protocol::genesis::FirstRules;
+use timecoin_protocol::rules::RuleSet;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum time that the banner waits for the demonstration payment to become final.
@@ -61,8 +61,8 @@ pub struct DevArgs {
     #[arg(long, value_name = "BLOCKS", value_parser = clap::value_parser!(u64).range(EPOCH_BLOCKS_MIN..=1_000_000))]
     epoch_blocks: Option<u64>,
     /// Rule set of the first epoch, for tests and for nodes of an earlier release [default: the newest].
-    #[arg(long, value_name = "SET", value_parser = known_rules())]
-    rules: Option<u32>,
+    #[arg(long, value_name = "SET", value_parser = known_rules)]
+    rules: Option<RuleSet>,
     /// Keep keys and chain in this directory, and resume an existing chain; without it, everything
     /// is deleted on exit.
     #[arg(long, value_name = "DIR")]
@@ -214,7 +214,7 @@ impl DevArgs {
         let epoch_blocks = self.epoch_blocks.unwrap_or(EPOCH_BLOCKS);
         let mut devnet =
             Devnet::found(timecoin_client::networks::DEV_NAME, phrase, validators.into(), block_time, epoch_blocks);
-        devnet.genesis.rules = self.rules.map_or(devnet.genesis.rules, FirstRules);
+        devnet.genesis.begin_with(self.rules.unwrap_or(RuleSet::NEWEST));
         devnet.create(home)?;
         hide_from_git(home, &SECRET_FILES);
         Ok(devnet)

@@ -29,9 +29,9 @@ use std::path::{Path, PathBuf};
 use timecoin_client::text::clean_text;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
-use timecoin_protocol::genesis::FirstRules;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::ledger::genesis_state;
+use timecoin_protocol::rules::RuleSet;
 
 /// Default number of validators in a new network.
 pub(super) const VALIDATORS: u8 = 4;
@@ -107,9 +107,9 @@ pub struct InitArgs {
           conflicts_with = "dir", help_heading = "A new development network")]
     epoch_blocks: Option<u64>,
     /// Rule set of the first epoch, for tests and for nodes of an earlier release [default: the newest].
-    #[arg(long, value_name = "SET", value_parser = known_rules(), conflicts_with_all = ["dir", "compose"],
+    #[arg(long, value_name = "SET", value_parser = known_rules, conflicts_with_all = ["dir", "compose"],
           help_heading = "A new development network")]
-    rules: Option<u32>,
+    rules: Option<RuleSet>,
 }
 
 impl InitArgs {
@@ -241,7 +241,7 @@ impl InitArgs {
         let block_time = self.block_time.unwrap_or(BLOCK_TIME_MS);
         let epoch_blocks = self.epoch_blocks.unwrap_or(EPOCH_BLOCKS);
         let mut devnet = Devnet::found("devnet", Phrase::generate()?, validators.into(), block_time, epoch_blocks);
-        devnet.genesis.rules = self.rules.map_or(devnet.genesis.rules, FirstRules);
+        devnet.genesis.begin_with(self.rules.unwrap_or(RuleSet::NEWEST));
         devnet.bootstrap = self.addresses(&devnet, &ports)?;
         let listen_ip = if self.separate_hosts { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         new_directory::create(directory, |directory| {

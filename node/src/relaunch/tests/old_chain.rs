@@ -50,8 +50,8 @@ impl OldChain {
     /// Returns such a chain that begins with `rules`.
     pub fn under(rules: RuleSet) -> Self {
         let coins = (0..6).map(|_| coin(&user(0).public(), COIN));
-        let genesis = devnet("old", 4, coins.chain((0..4).map(|it| bond(validator(it).public(), BOND_UNITS_MIN))));
-        let genesis = Genesis { rules: rules.into(), ..genesis };
+        let mut genesis = devnet("old", 4, coins.chain((0..4).map(|it| bond(validator(it).public(), BOND_UNITS_MIN))));
+        genesis.begin_with(rules);
         let state = genesis_state(&genesis).unwrap();
         Self { ledger: MemoryLedger::new(genesis.utxos()), genesis, state, headers: Vec::new() }
     }

@@ -18,6 +18,7 @@ use timecoin_protocol::codec::{append, encode};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::ChainState;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 
 /// Number of changed outputs in a checkpoint for each further tombstone that one owner may get.
@@ -74,8 +75,8 @@ pub fn write_genesis(database: &Database, genesis: &Genesis, state: &ChainState)
     write_network(&transaction, LEDGER_VERSION, genesis.hash())?;
     write_new(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     write_first(&transaction, state)?;
-    if !genesis.rules.is_unnamed() {
-        transaction.open_table(META)?.insert(META_FIRST_RULES, encode(&genesis.rules.0).as_slice())?;
+    if state.rules != RuleSet::FIRST {
+        transaction.open_table(META)?.insert(META_FIRST_RULES, encode(&state.rules.number()).as_slice())?;
     }
     Ok(transaction.commit()?)
 }

@@ -115,9 +115,13 @@ fn exports_of_version_1_yield_the_same_genesis_in_every_release() {
     let mut net = Stopped::new();
     let archive: &[u8] = include_bytes!("../../data/relaunch-1.tar.zst");
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(net.path("")).unwrap();
-    net.run("timed relaunch build *.export new-1.toml && cmp relaunch/carried.json expected/carried.json");
+    net.run("timed relaunch build *.export new-1.toml --rules 1 && cmp relaunch/carried.json expected/carried.json");
+    net.run("timed relaunch build *.export new-1.toml --output newest");
     let genesis = |directory: &str| read_genesis(&net.path(directory).join("genesis.toml")).unwrap();
-    assert_eq!(genesis("relaunch"), genesis("expected"));
+    let mut expected = genesis("expected");
+    assert_eq!(genesis("relaunch"), expected);
+    expected.begin_with(timecoin_protocol::rules::RuleSet::NEWEST);
+    assert_eq!(genesis("newest"), expected);
 }
 
 #[test]

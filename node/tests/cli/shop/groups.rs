@@ -172,7 +172,7 @@ fn members_that_are_repeated_groups_no_keys_or_of_small_order_are_refused() {
 fn before_rule_set_4_the_money_is_frozen_and_every_command_says_so() {
     // The first epoch outlasts the test.
     let net = Net::with(|genesis| {
-        genesis.rules = timecoin_protocol::rules::RuleSet::PRESENCE.into();
+        genesis.begin_with(timecoin_protocol::rules::RuleSet::PRESENCE);
         (genesis.params.epoch_blocks, genesis.params.unbonding_blocks) = (10_000, 30_000);
     });
     let address = found(&net, 2, MEMBERS);

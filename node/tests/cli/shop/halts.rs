@@ -15,6 +15,7 @@ const HALT: &str = "the chain halts";
 /// Returns a network that stays under the first rules. Ann owns the bond of the only validator that runs.
 fn net() -> Net {
     Net::with(|genesis| {
+        genesis.begin_with(timecoin_protocol::rules::RuleSet::FIRST);
         (genesis.params.epoch_blocks, genesis.params.unbonding_blocks) = (100_000, 300_000);
         let Lock::Bond { validator, .. } = genesis.outputs[0].lock else { panic!() };
         genesis.outputs[0].lock = Lock::Bond { validator, owner: owner(ANN) };

@@ -4,7 +4,7 @@ use super::net::{ANN, BOB, Net, SHOP, TIME, by, key, owner};
 use serde_json::{Value, json};
 use timecoin_harness::{block_on, run};
 use timecoin_protocol::codec::encode;
-use timecoin_protocol::genesis::FirstRules;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_testkit::{coin, genesis_output, spend};
 
@@ -101,7 +101,7 @@ fn a_final_payment_uses_its_id_before_any_block_has_it() {
 #[test]
 fn before_rule_set_5_the_node_says_that_an_id_must_wait_u_6() {
     let net = Net::with(|genesis| {
-        genesis.rules = FirstRules(4);
+        genesis.begin_with(RuleSet::GROUPS);
         (genesis.params.epoch_blocks, genesis.params.unbonding_blocks) = (10_000, 30_000);
     });
     let refused = refusal(&net, "", &payment(&net, 1, 0)).to_string();

@@ -90,7 +90,10 @@ impl Net {
         genesis.outputs.extend([ANN, BOB].repeat(3).into_iter().map(|number| coin(&key(number).public(), 100 * TIME)));
         genesis.outputs.push(coin(&key(RICH).public(), 1_000_000_000 * TIME));
         let now_ms = genesis.time_ms;
+        genesis.begin_with(timecoin_protocol::rules::RuleSet::NEWEST);
         change(&mut genesis);
+        // This moves the mark of the rules behind any new outputs, which tests name by their index.
+        genesis.begin_with(genesis.first_rules().unwrap());
         // This lets the nodes of a mainnet start however old its genesis is (T-3).
         let checkpoints = vec![format!("0:{}:{now_ms}", genesis.hash()).parse().unwrap()];
         let file = GenesisFile { checkpoints, ..GenesisFile::new(genesis) };

@@ -88,7 +88,7 @@ fn a_node_that_lags_gives_no_negative_answer() {
 }
 
 #[test]
-fn a_node_of_an_earlier_release_that_hears_no_quorum_gives_no_negative_answer() {
+fn a_node_that_does_not_say_whether_it_is_current_gives_no_negative_answer() {
     let net = Net::new();
     let earlier = liar(&net, |call, honest| {
         let mut answer = honest();
@@ -98,7 +98,7 @@ fn a_node_of_an_earlier_release_that_hears_no_quorum_gives_no_negative_answer() 
         }
         answer
     });
-    net.cli(&format!("--rpc {earlier} balance {}", net.address(SHOP))).fails_with("cut off");
+    net.cli(&format!("--rpc {earlier} balance {}", net.address(SHOP))).fails_with("upgrade it");
 }
 
 #[test]

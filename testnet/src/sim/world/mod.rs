@@ -131,9 +131,9 @@ impl World {
     pub fn new(scenario: Scenario, accidents: Accidents, print: Option<Print>) -> Result<Self, Violation> {
         let mut chance = Chance::new(scenario.seed);
         let mut genesis = workload::genesis(&scenario, START_MS + accidents.launch_wait_ms);
-        genesis.rules = accidents.first_rules;
         let id_payers = accidents.ids.then(|| IdPayers::add_to(&mut genesis));
         let purse = (!accidents.strangers.is_empty()).then(|| Purse::add_to(&mut genesis));
+        genesis.begin_with(accidents.first_rules.unwrap_or(timecoin_protocol::rules::RuleSet::FIRST));
         let genesis = Arc::new(genesis);
         let mut workload = Workload::draw(&genesis, &scenario, accidents.long_memos, &mut chance);
         if let Some(payers) = id_payers {

@@ -17,8 +17,8 @@ impl World {
     fn older_rules(&self, bits: u64) -> RuleSet {
         let older = u64::from(self.newest_rules().number() - 1).max(1);
         // A program that lacks the first rules refuses the network (G-4).
-        let number = u32::try_from(1 + bits % older).unwrap_or_default().max(self.accidents.first_rules.0);
-        RuleSet::new(number).unwrap_or(RuleSet::FIRST)
+        let number = u32::try_from(1 + bits % older).unwrap_or_default();
+        RuleSet::new(number).max(self.accidents.first_rules).unwrap_or(RuleSet::FIRST)
     }
 
     /// Gives half of the nodes an older program, and plans their upgrades.

@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use timecoin_client::text::{parse_toml, read_text};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::genesis::{FirstRules, Genesis, Params};
+use timecoin_protocol::genesis::{Genesis, Params};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, Output};
 
 /// The network settings that do not come from declarations.
@@ -23,7 +24,7 @@ pub struct Terms {
     /// The genesis time.
     pub start: Start,
     /// The rule set of the first epoch.
-    pub rules: FirstRules,
+    pub rules: RuleSet,
     /// Fixed rules.
     pub params: Params,
 }
@@ -72,14 +73,14 @@ pub fn assemble(mut founders: Vec<(PathBuf, Founder)>, terms: &Terms) -> Result<
     let mut funds = terms.funds.clone();
     funds.sort_by_key(|(owner, _, amount)| (*owner, *amount));
     let funds = funds.into_iter().map(|(owner, _, amount)| Output { amount, lock: Lock::Address(owner) });
-    let genesis = Genesis {
+    let mut genesis = Genesis {
         name: founders.first().map(|(_, founder)| founder.network.clone()).unwrap_or_default(),
         network: kind,
         time_ms: terms.start.time_ms(&founders).map_err(|problem| Problems(vec![problem]))?,
-        rules: terms.rules,
         params: terms.params.clone(),
         outputs: bonds.chain(funds).collect(),
     };
+    genesis.begin_with(terms.rules);
     genesis.check().map_err(|error| Problems(vec![error.into()]))?;
     let bootstrap = founders.into_iter().map(|(_, founder)| founder.node).collect();
     Ok(GenesisFile { bootstrap, ..GenesisFile::new(genesis) })

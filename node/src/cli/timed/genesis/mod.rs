@@ -30,7 +30,7 @@ use std::path::{Path, PathBuf};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, EPOCH_BLOCKS_MIN};
-use timecoin_protocol::genesis::{FirstRules, Params};
+use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::Lock;
@@ -123,8 +123,8 @@ pub struct BuildArgs {
     #[arg(long, value_name = "BLOCKS", default_value_t = 86_400, value_parser = clap::value_parser!(u64).range(..=100_000_000))]
     unbonding_blocks: u64,
     /// Rule set of the first epoch. With the default, the newest, all founders need the same release.
-    #[arg(long, value_name = "SET", default_value_t = RuleSet::NEWEST.number(), value_parser = known_rules())]
-    rules: u32,
+    #[arg(long, value_name = "SET", default_value_t = RuleSet::NEWEST, value_parser = known_rules)]
+    rules: RuleSet,
 }
 
 fn network_name(text: &str) -> Result<String, String> {
@@ -255,7 +255,7 @@ impl BuildArgs {
             bond: self.bond,
             funds: self.fund.clone(),
             start: self.start,
-            rules: FirstRules(self.rules),
+            rules: self.rules,
             params: Params {
                 block_interval_ms: self.block_time,
                 block_reward_units: self.reward.units(),

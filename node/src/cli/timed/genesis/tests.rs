@@ -11,7 +11,7 @@ fn terms() -> Terms {
         bond: parse_amount("10000").unwrap(),
         funds: Vec::new(),
         start: Start::default(),
-        rules: Default::default(),
+        rules: RuleSet::FIRST,
         params,
     }
 }

@@ -56,6 +56,9 @@ pub struct BuildArgs {
     min_balance: Option<Amount>,
     #[command(flatten)]
     start: Start,
+    /// Rule set of the first epoch. With the default, the newest, all operators need the same release.
+    #[arg(long, value_name = "SET", default_value_t = RuleSet::NEWEST, value_parser = crate::cli::devnet::known_rules)]
+    rules: RuleSet,
     /// Build although the exports stand for less than a third of the weight. Final payments may be
     /// lost.
     #[arg(long)]
@@ -115,8 +118,8 @@ impl BuildArgs {
         let bonds = self.bonds(&founders).map_err(refused)?;
         let allotment = outcome.balances.allot(&bonds, self.min_balance.unwrap_or_default()).map_err(refused)?;
         let time_ms = self.start.time_ms(&founders).map_err(|problem| Problems(vec![problem]))?;
-        let rules = RuleSet::NEWEST.into();
-        let genesis = Genesis { name, time_ms, rules, outputs: allotment.outputs, ..outcome.genesis.clone() };
+        let mut genesis = Genesis { name, time_ms, outputs: allotment.outputs, ..outcome.genesis.clone() };
+        genesis.begin_with(self.rules);
         genesis.check().map_err(|error| Problems(vec![error.into()]))?;
         let bootstrap = founders.into_iter().map(|(_, founder)| founder.node).collect();
         let file = GenesisFile { bootstrap, ..GenesisFile::new(genesis) };
@@ -248,7 +251,7 @@ fn new_name(founders: &[(PathBuf, Founder)], outcome: &Outcome) -> Result<String
 
 /// Returns the number of owners with a coin.
 fn owners(genesis: &Genesis) -> usize {
-    genesis.outputs.iter().filter(|output| matches!(output.lock, Lock::Address(_))).count()
+    genesis.utxos().filter(|(_, coin)| matches!(coin.output.lock, Lock::Address(_))).count()
 }
 
 fn warnings(genesis: &Genesis, outcome: &Outcome) -> Vec<String> {

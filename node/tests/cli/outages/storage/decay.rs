@@ -244,7 +244,7 @@ fn files_on_a_read_only_mount_are_verified_measured_and_exported() {
     let (chain, _) = stopped(Layout::Segments);
     let mounted = |script: &str| format!("unshare --mount sh -ec 'mount -o bind,ro data data; {script}'");
     assert!(chain.script(NAME, &mounted("timed db verify"), 0).contains("all files are in order"));
-    assert!(chain.script(NAME, &mounted("timed db stats"), 0).contains("data/blocks, layout 13"));
+    assert!(chain.script(NAME, &mounted("timed db stats"), 0).contains("data/blocks, layout 14"));
     let export = run(&mut chain.shell(NAME, &mounted("timed snapshot export copy")));
     assert!(export.code == 0 || export.err.contains("the block closes an epoch"), "{}", export.err);
     for verb in ["repair", "compact", "migrate", "prune --keep-epochs 12"] {

@@ -63,10 +63,10 @@ impl Chain {
     fn new(layout: Layout) -> Self {
         let (network, user) = (NetworkDirectory::new(1), key(9, 0));
         let mut file = GenesisFile::read(&network.path("genesis.toml")).unwrap();
+        file.genesis.begin_with(timecoin_protocol::rules::RuleSet::FIRST);
         let first_coin = file.genesis.outputs.len();
         file.genesis.outputs.extend(std::iter::repeat_n(coin(&user.public(), COIN), COINS));
         file.genesis.params.block_interval_ms = 20;
-        file.genesis.rules = timecoin_protocol::rules::RuleSet::FIRST.into();
         std::fs::write(network.path("genesis.toml"), file.to_toml().unwrap()).unwrap();
         Self { network, layout, user, first_coin, paid: Vec::new() }
     }
