@@ -55,7 +55,7 @@ fn nothing_is_violated_under_faults() {
         runs_that_gain_ids.fetch_add(usize::from(gains_ids), Ordering::Relaxed);
         Ok(report)
     };
-    let outcome = run_each(0..60, 2, run_seed, |_| {});
+    let outcome = run_each(0..64, 2, run_seed, |_| {});
     assert!(outcome.violations.is_empty(), "{:#?}", outcome.violations);
     // Only runs that reach rule set 4 settle the payments of the group (L-13).
     assert!(runs_with_groups.load(Ordering::Relaxed) > 5, "{runs_with_groups:?}");
@@ -65,7 +65,7 @@ fn nothing_is_violated_under_faults() {
     assert!(sets.steps_up > 20 && sets.steps_down > 20 && sets.seats > 20, "{sets}");
     assert!(sets.vanished > 0 && sets.returned > 0 && sets.runs_outside() <= 3, "{sets}");
     let report = outcome.report;
-    // All 360 double spends are settled despite faults and liars. A run that does not complete two
+    // All double spends are settled despite faults and liars. A run that does not complete two
     // epochs also fails.
     assert!(report.seals > 400, "{report}");
     // Some joining validators are online and vote.

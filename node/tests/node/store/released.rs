@@ -10,6 +10,9 @@ use timecoin_node::wallet::read_key;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
 use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::ledger::{UtxoSet, unspent};
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::transaction::OutPoint;
 use timecoin_protocol::validator::Height;
 
 /// Four validators at height 40 (blocks 9, ledger 10, journal 9). Node 4 was killed.
@@ -30,6 +33,10 @@ const NETWORK_BLOCKS_12: &[u8] = include_bytes!("../../data/network-blocks-12.ta
 
 /// The data of a sole validator at height 36. Its indexes have rows in levels, and 16 tombstones (ledger 11).
 const NETWORK_LEDGER_11: &[u8] = include_bytes!("../../data/network-ledger-11.tar.zst");
+
+/// A network that begins at rule set 5 (blocks 14), with one used id. The ledger of the killed node 1 is still at
+/// genesis. Node 2 has begun with a snapshot from after the id's block.
+const NETWORK_RULES_5: &[u8] = include_bytes!("../../data/network-rules-5.tar.zst");
 
 fn unpack(archive: &[u8], dir: &Path) {
     tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(dir).unwrap();
@@ -158,6 +165,27 @@ fn levels_tombstones_and_summaries_open_whole_d_34() {
     assert_eq!(Vec::from_iter(outputs.iter().map(|(_, utxo)| utxo.output.amount.0)), [950_000]);
     let history = opened.reader.history_of(&owner, None, 9).unwrap();
     assert_eq!(Vec::from_iter(history.iter().map(|(height, ..)| height.0)), [6, 2]);
+}
+
+#[test]
+fn used_ids_and_the_first_rules_open_whole_l_14_g_4() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_RULES_5, dir.path());
+    let path = |name: &str| dir.path().join("net").join(name);
+    let genesis = Arc::new(GenesisFile::read(&path("genesis.toml")).unwrap().genesis);
+    assert_eq!(genesis.hash().to_string(), "6ef150824c276eab18f57035822231e8812ab5de23c8885bf5adcb7ed2861847");
+    let validator = restore(&path("node-1"), &genesis);
+    assert_eq!(validator.engine().chain_state().height.0, 67);
+    let trust = Trust { block: None, checkpoints: &[], known: None, now_ms: 0 };
+    import_snapshot(&path("new"), &genesis, &path("node-2/snapshot"), trust).unwrap();
+    let owner = Owner::from(&timecoin_testkit::key(21, 2).public());
+    let used =
+        |ledger: &dyn UtxoSet| [1, 2].map(|tag| unspent(ledger, &OutPoint::id([tag; 12], &owner)).unwrap().is_none());
+    assert_eq!(used(validator.engine().ledger()), [true, false]);
+    for data in ["node-2/data", "new"] {
+        let opened = Store::open(&path(data), &genesis).unwrap();
+        assert_eq!((opened.state.rules, used(&opened.ledger)), (RuleSet::IDS, [true, false]), "{data}");
+    }
 }
 
 /// A directory of a release goes on in segments, and keeps every block that it had.

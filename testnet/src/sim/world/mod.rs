@@ -132,8 +132,9 @@ impl World {
         let mut chance = Chance::new(scenario.seed);
         let mut genesis = workload::genesis(&scenario, START_MS + accidents.launch_wait_ms);
         let id_payers = accidents.ids.then(|| IdPayers::add_to(&mut genesis));
-        let purse = (!accidents.strangers.is_empty()).then(|| Purse::add_to(&mut genesis));
         genesis.begin_with(accidents.first_rules.unwrap_or(timecoin_protocol::rules::RuleSet::FIRST));
+        // The purse comes last, since it takes the hash.
+        let purse = (!accidents.strangers.is_empty()).then(|| Purse::add_to(&mut genesis));
         let genesis = Arc::new(genesis);
         let mut workload = Workload::draw(&genesis, &scenario, accidents.long_memos, &mut chance);
         if let Some(payers) = id_payers {
