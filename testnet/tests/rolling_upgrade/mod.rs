@@ -130,9 +130,13 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         assert!(checked.status.success(), "{checked:?}");
     }
     let config = directory.path().join("node-1/config.toml");
-    for program in [&new.program, &old.program] {
-        let verified = run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
-        assert!(verified.status.success(), "{verified:?}");
+    let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
+    let verified = verify(&new.program);
+    assert!(verified.status.success(), "{verified:?}");
+    // The release lacks the newest rules. It must ask for an upgrade, and not take their blocks for damage (U-7).
+    if let Some(released) = &released {
+        let refused = verify(released);
+        assert!(String::from_utf8_lossy(&refused.stdout).contains("install a newer program"), "{refused:?}");
     }
 
     // Times are printed and not asserted: they depend on the machine.
