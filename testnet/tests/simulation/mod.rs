@@ -460,6 +460,21 @@ fn the_data_that_comes_back_has_the_last_block_d_16() {
     sim::run(&Scenario::from_seed(2_939), &accidents, None).unwrap();
 }
 
+/// Regression test: the power failed between a block and its record, and the validator precommitted nil in its place.
+/// It then lost its history, and served the block with the first precommit.
+#[test]
+fn an_unrecorded_block_does_not_come_back_when_the_history_is_lost_d_3() {
+    sim::run(&Scenario::from_seed(41_002_153), &Accidents::from_seed(41_002_153), None).unwrap();
+}
+
+/// All validators run without their histories at block 1, which then looks unrecorded. The real histories need it.
+#[test]
+fn a_start_without_the_history_removes_no_block_d_3() {
+    for seed in [1_697, 2_077, 2_814] {
+        sim::run(&Scenario::from_seed(seed), &Accidents::from_seed(seed), None).unwrap();
+    }
+}
+
 /// The locks of a loser stay on its id, so only a block can settle the retry, or rivals that have split the votes.
 #[test]
 fn retries_and_rivals_of_an_id_settle_within_three_blocks_l_14_f_1_p_3() {

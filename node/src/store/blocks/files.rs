@@ -162,6 +162,15 @@ impl BlockFiles {
         }
     }
 
+    /// Removes the blocks that an interrupted turn has left above `tip`, the last one first (D-3). Call it before any
+    /// block is written.
+    pub(in crate::store) fn forget_above(&self, tip: Height, written: Written) -> Result<(), StoreError> {
+        (tip.next().0..=written.last.0).rev().map(Height).try_for_each(|height| {
+            self.segments().map_or(Ok(()), |segments| segments.forget(height))?;
+            self.write_table(|database| table::forget(database, height))
+        })
+    }
+
     /// Durably notes that a journal has all blocks up to `tip`. The note is an empty turn above them, which earlier
     /// releases understand too.
     pub(crate) fn record_tip(&self, tip: Height) -> Result<(), StoreError> {

@@ -116,6 +116,12 @@ pub(crate) fn is_vacant(file: &dyn StorageBackend, height: Height) -> bool {
     matches!(read_slot(file, height), Ok(None))
 }
 
+/// Takes a block out of the index for good.
+pub(super) fn forget(file: &dyn StorageBackend, height: Height) -> io::Result<()> {
+    file.write((slot_of(height) * SLOT_BYTES) as u64, &[0; SLOT_BYTES])?;
+    file.sync_data()
+}
+
 /// Reads a block and checks it. Returns `None` if the segment does not have it.
 pub fn read(file: &dyn StorageBackend, height: Height, network: GenesisHash) -> io::Result<Option<Stored>> {
     let Some(slot) = read_slot(file, height)? else { return Ok(None) };

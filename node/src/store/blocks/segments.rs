@@ -89,6 +89,16 @@ impl Segments {
         Ok(())
     }
 
+    /// Removes a block. No segment may be open for appending, since its index in memory would bring the block back.
+    pub(super) fn forget(&self, height: Height) -> Result<(), StoreError> {
+        let number = number_of(height);
+        if !self.has_place(height) {
+            return Ok(());
+        }
+        let forgotten = self.folder.create(number).and_then(|file| segment::forget(&*file, height));
+        forgotten.map_err(failed("write to", &self.path_of(number)))
+    }
+
     /// Stores blocks in place of damaged or missing ones.
     pub fn replace(&self, blocks: &[Stored]) -> Result<(), StoreError> {
         by_segment(blocks).try_for_each(|(first, blocks)| self.repair(number_of(first), blocks))

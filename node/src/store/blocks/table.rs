@@ -83,6 +83,13 @@ pub fn len(database: &Database) -> Result<u64, redb::Error> {
     Ok(database.begin_read()?.open_table(BLOCKS)?.len()?)
 }
 
+/// Removes the block at `height`, if the table has it.
+pub(super) fn forget(database: &Database, height: Height) -> Result<(), redb::Error> {
+    let transaction = durable_write(database)?;
+    transaction.open_table(BLOCKS)?.remove(height.0)?;
+    Ok(transaction.commit()?)
+}
+
 /// Removes the blocks below `end`.
 pub(crate) fn remove_below(database: &Database, end: Height) -> Result<(), redb::Error> {
     let transaction = durable_write(database)?;
