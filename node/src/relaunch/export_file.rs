@@ -35,6 +35,8 @@ enum Piece {
     Body(TransactionBody),
     Votes(VoteBatch),
     Locked(Box<LockedBlock>),
+    /// A body that spends an id coin. A build that lacks L-14 must fail at this, or it would drop a final payment.
+    BodyWithId(TransactionBody),
 }
 
 impl Export {
@@ -53,7 +55,11 @@ impl Export {
             std::iter::repeat_with(|| outputs.by_ref().take(SNAPSHOT_PIECE_OUTPUTS).collect::<Result<Vec<_>, _>>())
                 .take_while(|outputs| !outputs.as_ref().is_ok_and(Vec::is_empty))
                 .map(|outputs| outputs.map(Piece::Outputs));
-        let after = (self.bodies.values().cloned().map(Piece::Body))
+        let piece_of = |body: &TransactionBody| match body.outpoints().any(OutPoint::is_id) {
+            true => Piece::BodyWithId(body.clone()),
+            false => Piece::Body(body.clone()),
+        };
+        let after = (self.bodies.values().map(piece_of))
             .chain(self.votes.iter().cloned().map(Piece::Votes))
             .chain(self.locked.clone().map(Box::new).map(Piece::Locked));
         let mut hasher = blake3::Hasher::new_derive_key(CONTEXT);
@@ -109,7 +115,7 @@ impl Export {
                     hash = if is_in_order { hash.map(|hash| hash.after(&outputs, &[])) } else { None };
                     outputs.into_iter().try_for_each(&mut keep)?;
                 }
-                Some(Piece::Body(body)) => _ = export.bodies.insert(body.txid(), body),
+                Some(Piece::Body(body) | Piece::BodyWithId(body)) => _ = export.bodies.insert(body.txid(), body),
                 Some(Piece::Votes(batch)) => export.votes.push(batch),
                 Some(Piece::Locked(locked)) => export.locked = Some(*locked),
             }

@@ -289,7 +289,17 @@ fn an_id_is_carried_once_and_is_nobodys_balance_l_14() {
     let [in_block, again, won, lost, unnamed] = [pay(1, 0), pay(1, 1), pay(2, 2), pay(2, 3), pay(3, 4)];
     chain.add_block(&[&in_block, &unnamed], false);
     let survivor = chain.export(0).heard(Commit, &won, QUORUM).heard(Prepare, &lost, QUORUM);
-    let outcome = settle(&[survivor.heard(Prepare, &again, QUORUM)], &[]).unwrap();
+    let survivor = survivor.heard(Prepare, &again, QUORUM);
+
+    // The file has such an export as it was first written. It is never rewritten.
+    let stored = include_bytes!("../../../tests/data/ids.export");
+    let read = Export::read(&stored[..], "export".as_ref(), |_| Ok(())).unwrap().unwrap();
+    assert_eq!(BTreeSet::from_iter(read.bodies.into_keys()), ids(&[&won, &lost, &again]));
+    // Variant 6 of the pieces, which 0.7.0 refuses.
+    let piece = timecoin_protocol::codec::encode(&(6_u8, &won.body));
+    assert!(survivor.bytes().windows(piece.len()).any(|bytes| bytes == piece));
+
+    let outcome = settle(&[survivor], &[]).unwrap();
     assert_eq!(outcome.carried.txids, ids(&[&won]));
     let allotment = outcome.balances.allot(&[], Amount::ZERO).unwrap();
     assert!(allotment.outputs.contains(&coin(&user(1).public(), 3 * (COIN - FEE))));
