@@ -99,7 +99,11 @@ impl GenesisFile {
         let Genesis { name, network, time_ms, params, outputs } = genesis;
         let bootstrap = bootstrap.iter().map(ToString::to_string).collect();
         let checkpoints = checkpoints.iter().map(ToString::to_string).collect();
-        toml::to_string(&Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs })
+        let fields = Fields { name, network, time_ms, bootstrap, checkpoints, faucet, wallet, params, outputs };
+        // Earlier releases call the mark dust, which invites an edit. No other output is empty (G-3).
+        let explained =
+            "\n# This output names the first rule set. If a node refuses it, upgrade that node.\namount = 0\n";
+        Ok(toml::to_string(&fields)?.replace("\n[[outputs]]\namount = 0\n", &format!("\n[[outputs]]{explained}")))
     }
 }
 

@@ -16,7 +16,7 @@ use timecoin_protocol::transaction::Lock;
 /// Returns the coin of each owner in a genesis file, and checks that none has two.
 fn coins(file: &Path) -> BTreeMap<Owner, u64> {
     let mut coins = BTreeMap::new();
-    for output in read_genesis(file).unwrap().outputs {
+    for output in read_genesis(file).unwrap().utxos().map(|(_, coin)| coin.output) {
         if let Lock::Address(owner) = output.lock {
             assert_eq!(coins.insert(owner, output.amount.0), None);
         }

@@ -11,7 +11,7 @@ use timecoin_protocol::rules::RuleSet;
 /// Returns the rule set that a group needs, and when a kind of network gets it.
 pub(crate) fn group_rules(network: NetworkKind) -> String {
     let when = match RuleSet::GROUPS.first_date_ms(network) {
-        0 => "a new devnet gets after three epochs".to_owned(),
+        0 => "a new devnet has from its start".to_owned(),
         date_ms => format!("the validators can adopt from {} on", date(date_ms)),
     };
     format!("rule set {}, which {when}", RuleSet::GROUPS)

@@ -300,7 +300,7 @@ impl BuildArgs {
         });
         let rows = bonds.zip(bootstrap).map(|((key, payout), node)| vec![short(&key), payout, node.to_string()]);
         let rows: Vec<Vec<String>> = rows.collect();
-        let hash = genesis.hash();
+        let (hash, rules) = (genesis.hash(), self.rules);
         let supply = genesis.supply().unwrap_or_default();
         let mut warnings = warnings(rows.len(), &genesis.params);
         if self.faucet_funds().is_some_and(|funds| funds.units() <= BOND_UNITS_MIN) {
@@ -312,14 +312,14 @@ impl BuildArgs {
             "genesis": self.output, "genesis_hash": hash, "network": genesis.name, "validators": rows.len(),
             "supply": supply, "bootstrap": bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "time_ms": genesis.time_ms, "payments_per_second_max": payments_per_second(&genesis.params),
-            "warnings": warnings, "join": network.join_command(),
+            "rules": rules.number(), "warnings": warnings, "join": network.join_command(),
         });
         output.result(&value, || {
             let heading = styled(BOLD, &format!("Network {} ({:?}), {} TIME", genesis.name, genesis.network, format_time(supply)));
             let validators = table(&["VALIDATOR", "PAYOUT", "NODE"], rows);
             format!(
                 "{heading}\n\n{validators}\n\n{}{}\n{} has the hash {hash}.\nEvery build from the same declarations \
-                 with the same flags gets this hash.\nPut it beside the configuration of each node, then start the nodes: \
+                 with the same flags and --rules {rules} gets this hash.\nPut it beside the configuration of each node, then start the nodes: \
                  timed --config my-node/config.toml\nThey prune old blocks, so let one further node keep all: add \
                  --archive to the line below.\n\nOthers join with this line:\n  {}",
                 self.start.line(),

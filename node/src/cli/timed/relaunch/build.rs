@@ -170,7 +170,7 @@ impl BuildArgs {
             "genesis": path, "genesis_hash": hash, "network": genesis.name, "time_ms": genesis.time_ms,
             "old_genesis": carried.old_genesis, "old_height": carried.old_height, "old_block": carried.old_block,
             "weight_permille": coverage.permille, "payments": carried.txids.len(), "owners": owners(genesis),
-            "supply": supply, "fees": fees, "burned": balances.burned, "dust": [],
+            "rules": self.rules.number(), "supply": supply, "fees": fees, "burned": balances.burned, "dust": [],
             "payments_per_second_max": payments_per_second(&genesis.params), "warnings": warnings,
         });
         if output.json {
@@ -195,6 +195,7 @@ impl BuildArgs {
                 ("dropped dust", dust_text),
                 ("dropped fees", format!("{} TIME", format_time(*fees))),
                 ("burned bonds", format!("{} TIME", format_time(balances.burned))),
+                ("first rules", format!("set {}; a build with other --rules has another hash", self.rules)),
             ];
             let heading = format!("Network {} ({:?}), {} TIME", genesis.name, genesis.network, format_time(supply));
             format!(
