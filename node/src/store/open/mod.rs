@@ -280,7 +280,7 @@ impl Files {
         // The validator may now sign something else at those heights. If it then lost its history, it would take the
         // leftovers for recorded blocks, and hand out the evidence against itself. Only a complete history can tell:
         // the real one may have recorded them, and come back.
-        if fit == Fit::Aligned && journal.filled_head()?.history().is_some_and(|history| history.doubt.is_none()) {
+        if fit == Fit::Aligned && journal.is_complete() {
             files.forget_above(tip, written)?;
         }
         // `blocks.redb` stores a height up to which all blocks are in the write-ahead log (D-10). If blocks below that
