@@ -85,7 +85,7 @@ fn the_keys_of_the_first_version_are_kept_by_naming_their_project() {
 
     // The script of 0.7.0 ran the old volumes under the usual project.
     let mapped = "{volumes: {cluster-keys: {name: timecoin-old_cluster-keys}}}";
-    let as_released = "docker compose -f docker/cluster.yaml -f mapped.yaml create node-1";
+    let as_released = "docker compose -p timecoin-cluster -f docker/cluster.yaml -f mapped.yaml create node-1";
     reader.run(&format!("echo '{mapped}' > mapped.yaml; {as_released}"));
     let named = "COMPOSE_PROJECT_NAME=timecoin-old docker/compose cluster";
     assert!(reader.run(&format!("! {named} up -d")).contains("Remove them first"));

@@ -161,7 +161,8 @@ fn follow_guide(reader: &Reader) {
 fn every_command_of_the_docker_pages_works() {
     let reader = Reader::new();
     follow_guide(&reader);
-    for block in blocks(PAGE) {
+    // The step for old volumes has a test of its own. As it stands, it would use this machine's project `docker`.
+    for block in blocks(PAGE).filter(|block| !block.contains("COMPOSE_PROJECT_NAME=docker")) {
         let shown = reader.run(&prepare(block));
         for (_, expected) in EXPECTED.iter().filter(|(command, _)| block.contains(command)) {
             assert!(shown.contains(expected), "{block}\nshows: {shown}\nand not: {expected}");
