@@ -121,9 +121,14 @@ pub struct HexBytes(pub Vec<u8>);
 impl FromParam for HexBytes {
     const EXPECTED: &'static str = "bytes in hexadecimal";
     fn from_param(value: &Value) -> Option<Self> {
-        let digits = value.as_str()?;
-        let mut bytes = vec![0; digits.len() / 2];
-        hex::decode_to_slice(digits, &mut bytes).ok().map(|()| Self(bytes))
+        // Each payment passes through here. Both loops are free of branches, so the compiler makes them vector code.
+        let digits = value.as_str()?.as_bytes();
+        let is_hex = digits.iter().fold(true, |is_hex, digit| is_hex & digit.is_ascii_hexdigit());
+        let (pairs, odd) = digits.as_chunks();
+        // Letters of either case have bit 6 set, and count from 1 in their low bits.
+        let nibble = |digit: u8| (digit & 0xf) + 9 * (digit >> 6);
+        (is_hex && odd.is_empty())
+            .then(|| Self(pairs.iter().map(|[high, low]| nibble(*high) << 4 | nibble(*low)).collect()))
     }
 }
 

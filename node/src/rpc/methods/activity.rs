@@ -49,5 +49,5 @@ fn activity(context: &Context, args: &Args) -> Result<Activity, RpcError> {
     let pinned = context.pinned();
     let complete = pinned.chain.visit_active(from, &mut add)?
         && pinned.pool.iter().flat_map(|entry| parties(&entry.transaction)).all(add);
-    Ok(Activity { prefixes: hex::encode(prefixes), complete, tip: tip(context, None) })
+    Ok(Activity { prefixes: data_encoding::HEXLOWER.encode(&prefixes), complete, tip: tip(context, None) })
 }
