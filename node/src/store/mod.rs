@@ -26,6 +26,7 @@
 //!
 //! - A block is durable before the journal entry that makes it the tip. Blocks above the tip are
 //!   ignored, since they may hold a signature of ours that the journal lacks (D-3).
+//!   A start with a complete vote history removes them.
 //! - Readers see only durable blocks, and the checkpoint is never above them.
 //! - Every block, database page, journal entry and piece of a snapshot is checked against a checksum when it is
 //!   read (D-25). For redb, the node checks redb's own page checksums. One for each row would miss a damaged

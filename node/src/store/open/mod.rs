@@ -277,9 +277,9 @@ impl Files {
             open_notes = Some(notes.hold(&configured, journal.vouching())?);
         }
         let (fit, tip) = fit::fit(&mut journal, written, base.height())?;
-        // The validator may now sign something else at those heights. If it then lost its history, it would take the
-        // leftovers for recorded blocks, and hand out the evidence against itself. Only a complete history can tell:
-        // the real one may have recorded them, and come back.
+        // A block above the tip may hold our unrecorded precommit, and we may now sign another at its height. If the
+        // history were lost later, we would serve that block, and so prove our own equivocation (D-3). Without a
+        // complete history the block stays: the real history may have recorded it, and may still be imported.
         if fit == Fit::Aligned && journal.is_complete() {
             files.forget_above(tip, written)?;
         }
