@@ -53,9 +53,21 @@ impl Error {
                     .to_owned(),
             ),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
-            Self::PaidByCopy(txid) => Some(format!(
-                "if it was for another order, add --again. To record it for good, repeat its own command with --paid-by {txid}"
-            )),
+            Self::PaidByCopy(_) => Some(
+                "repeat the command of each that had an id, with --paid-by TXID. Then accept the rest with --again, once. \
+                 From rule set 5 on, `time-cli wallet publish` ends these questions"
+                    .to_owned(),
+            ),
+            Self::Unaccounted(_) => Some(
+                "add an archive node to --rpc. If this state directory has made all payments with ids, add --again, \
+                 once. From rule set 5 on, `time-cli wallet publish` ends these questions"
+                    .to_owned(),
+            ),
+            Self::IdUsed { .. } => Some(
+                "do not pay it under another id. Ask with the state directory that used it, or add an archive node to \
+                 --rpc. Only the former knows the outcome of an id that `wallet publish` has written"
+                    .to_owned(),
+            ),
             Self::NotFinal { .. } => Some("repeat this command with this wallet; only one try can succeed".to_owned()),
             Self::MissingBlocks { .. } => Some("add a node that has them, such as an archive node, to --rpc".to_owned()),
             Self::Incomplete { since_ms, .. } => {
@@ -143,6 +155,12 @@ fn remedy_hint(remedy: Remedy) -> String {
             "repeat this command when they run or their weight has faded, or first let a new key gain weight (KEYS.md); \
              --force withdraws anyway"
         }
+        Remedy::GiveIdKey => {
+            "run `time-cli wallet export FILE` again where the keystore is, without `--keys 1`. Only for a key in a \
+             device, repeat `time-cli wallet import --public-key FILE` instead"
+        }
+        Remedy::ForceCancel => "check the id and the keystore; --force closes it for good",
+        Remedy::Publish => "run `time-cli wallet publish` first",
         Remedy::NameState => "name its KEYSTORE.state, or DIR/ADDRESS if it used --state-dir DIR",
     };
     hint.to_owned()

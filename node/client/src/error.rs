@@ -23,8 +23,8 @@ pub(crate) const PAID_CONTENT: &str = "a payment";
 /// If [`Wallet::pay`](crate::Wallet::pay) fails while an attempt of its order may still become final, even one of an
 /// earlier call, the error is [`NotFinal`](Self::NotFinal). There are two exceptions:
 ///
-/// - [`Unfinished`](Self::Unfinished), [`AlreadyPaid`](Self::AlreadyPaid), [`PartlyPaid`](Self::PartlyPaid) and
-///   [`PaidByCopy`](Self::PaidByCopy) name a payment that has to be looked at first.
+/// - [`Unfinished`](Self::Unfinished), [`AlreadyPaid`](Self::AlreadyPaid), [`PartlyPaid`](Self::PartlyPaid),
+///   [`PaidByCopy`](Self::PaidByCopy) and [`IdUsed`](Self::IdUsed) name a payment that has to be looked at first.
 /// - A wallet that cannot read its state directory does not know its attempts.
 ///
 /// An error before that call, as from [`Chain::connect`](crate::Chain::connect), says nothing about any order.
@@ -171,9 +171,24 @@ pub enum Error {
         /// The remainder.
         rest: Amount,
     },
-    /// These keys have made an equal payment that the state directory lacks. Nothing was sent.
+    /// These keys have made a payment that the state directory lacks, where an id may be paid without its coin.
+    /// Nothing was sent.
     #[error("{}; nothing was sent", self.without_assurance())]
     PaidByCopy(Txid),
+    /// An id may have been paid without its coin, in blocks that no node shows. Nothing was sent.
+    #[error("{}; nothing was sent", self.without_assurance())]
+    Unaccounted(String),
+    /// This final transaction has cancelled the order's id for good.
+    #[error("this id was cancelled by {0}, and can never be paid")]
+    Cancelled(Txid),
+    /// A node says that an id is used, and no receipt shows whether it was paid. **Book it neither way.**
+    #[error("{what} is used{}, and the outcome is unknown", height.map(|at| format!(" in block {at}")).unwrap_or_default())]
+    IdUsed {
+        /// The id, or the rows of a list.
+        what: String,
+        /// The block that has spent its coin, if that is known.
+        height: Option<u64>,
+    },
 }
 
 /// The way to mend an [`Error::Usage`].
@@ -210,6 +225,12 @@ pub enum Remedy {
     WithdrawLater,
     /// Name the state directory of the other wallet.
     NameState,
+    /// Give a watch-only wallet the key of its ids.
+    GiveIdKey,
+    /// Confirm that an id which was never tried is to be cancelled.
+    ForceCancel,
+    /// Write the journal's ids to the chain.
+    Publish,
 }
 
 macro_rules! input_errors {
@@ -257,7 +278,12 @@ impl Error {
             Self::PartlyPaid { txid, paid, .. } => {
                 format!("{} TIME of this were already paid, as by {txid}", format_time(*paid))
             }
-            Self::PaidByCopy(txid) => format!("a copy of this wallet has made an equal payment, {txid}"),
+            Self::PaidByCopy(txid) => {
+                format!(
+                    "this wallet has made payments that are not recorded here and may be for any id, such as {txid}"
+                )
+            }
+            Self::Unaccounted(why) => format!("a copy or an earlier state of this wallet may have paid any id: {why}"),
             _ => self.to_string(),
         }
     }
@@ -279,9 +305,9 @@ impl Error {
     #[must_use]
     pub const fn exit(&self) -> Exit {
         match self {
-            Self::Input(_) | Self::Usage { .. } | Self::OtherNetwork { .. } | Self::TrustExpired | Self::IdInUse(_) => {
-                Exit::Usage
-            }
+            Self::Input(_) | Self::Usage { .. } | Self::OtherNetwork { .. } | Self::TrustExpired => Exit::Usage,
+            Self::IdInUse(_) | Self::Cancelled(_) => Exit::Usage,
+            Self::IdUsed { .. } => Exit::OutcomeUnknown,
             #[cfg(not(target_family = "wasm"))]
             Self::File(_) | Self::Keystore(_) => Exit::Usage,
             Self::Rpc(error) => error.exit(),

@@ -17,6 +17,8 @@ pub enum Exit {
     Database = 4,
     /// The node does not answer.
     Unreachable = 5,
+    /// An id is used, and no node has the receipt that shows how.
+    OutcomeUnknown = 7,
 }
 
 impl Exit {
@@ -39,8 +41,16 @@ mod tests {
 
     #[test]
     fn the_codes_are_the_documented_ones() {
-        let codes =
-            [Exit::Ok, Exit::Runtime, Exit::Usage, Exit::InUse, Exit::Database, Exit::Unreachable].map(Exit::code);
-        assert_eq!(codes, [0, 1, 2, 3, 4, 5]);
+        let codes = [
+            Exit::Ok,
+            Exit::Runtime,
+            Exit::Usage,
+            Exit::InUse,
+            Exit::Database,
+            Exit::Unreachable,
+            Exit::OutcomeUnknown,
+        ]
+        .map(Exit::code);
+        assert_eq!(codes, [0, 1, 2, 3, 4, 5, 7]);
     }
 }

@@ -78,9 +78,11 @@ pub use chain::invoice::{Invoice, InvoiceState, InvoiceStatus};
 pub use chain::sending::Paid;
 pub use chain::{Chain, Proof, Trust, watch};
 pub use error::{Error, Remedy};
-pub use keys::Address;
+pub use keys::{Address, IdKey};
 pub use payments::order::Order;
 pub use payments::payer::{Earlier, Observer, Signer, Wallet};
+#[cfg(not(target_family = "wasm"))]
+pub use payments::payroll::{List, Row};
 pub use rpc::{Balance, Cause, Client, Rejection, RpcFailure};
 pub use timecoin_protocol as protocol;
 

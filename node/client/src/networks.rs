@@ -15,6 +15,9 @@ pub const DEV_ENTROPY: &[u8; 16] = b"timecoin devnet!";
 /// Name of each network that `timed dev` founds.
 pub const DEV_NAME: &str = "dev";
 
+/// The character in the name of a relaunched network, before the digest of the payments that it has carried over.
+pub const RELAUNCH_SEPARATOR: char = '+';
+
 /// The first owners of the phrase of [`DEV_ENTROPY`], on a testnet and on a mainnet. Deriving them would delay each
 /// command.
 const DEV_OWNERS: [Owner; 2] = [

@@ -52,10 +52,18 @@ safeguards! {
     Throttling,
     /// A node that hangs is left within seconds.
     HangingNode,
-    /// An id is not paid if a copy of the wallet has made an equal payment.
+    /// Where an id may be paid without its coin, the journal must account for every spend of the wallet.
     CopiedPayments,
-    /// Equal payments of two copies differ in their fees.
+    /// Equal payments of different ids differ in their fees, while they have no coins.
     Salt,
+    /// A payment spends the coin of its id.
+    IdCoin,
+    /// A cancellation spends the coin of its id.
+    CancellationCoin,
+    /// The mark that a wallet has published comes after all its old ids.
+    PublishedIds,
+    /// A corrected list is refused if a paid row has changed.
+    PaidRows,
     /// A final payment keeps its id when it is forgotten.
     FinalId,
     /// A request is paid only at a node that would show an earlier payment of it.

@@ -16,7 +16,7 @@ const CONTEXT: &str = "timecoin 1 relaunch";
 /// Bytes of the digest in the network's name.
 const DIGEST_BYTES: usize = 16;
 /// Separator between the declared name and the digest. No declared name has it.
-const SEPARATOR: char = '+';
+const SEPARATOR: char = timecoin_client::networks::RELAUNCH_SEPARATOR;
 
 /// The old network, its last block, and the payments that were applied above that block.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Serialize, Deserialize)]

@@ -99,5 +99,6 @@ function walletOf(core, { address, phrase }) {
     unfinished: (options) => call("unfinished", options),
     cancel: async (txid, options) => void (await call("cancel", options, { txid })),
     forget: async (txid, options) => void (await call("forget", options, { txid })),
+    publish: (options) => call("publish", options),
   };
 }

@@ -82,6 +82,11 @@ const fn classify(error: &Error) -> (&'static str, &'static str) {
             "paid-by-copy",
             ". If it was for this id, repeat the call with its txid in `paidBy`, and otherwise with `again`",
         ),
+        Error::Unaccounted(_) => {
+            ("missing-blocks", ". Add an archive node to `rpc`, or `again` if these records have all paid ids")
+        }
+        Error::Cancelled(_) => ("id-cancelled", ""),
+        Error::IdUsed { .. } => ("id-used", "; do not pay it under another id, and add an archive node to `rpc`"),
     }
 }
 
@@ -113,6 +118,7 @@ impl From<Error> for Failure {
         let txid = match error {
             Error::AlreadyPaid(txid)
             | Error::PaidByCopy(txid)
+            | Error::Cancelled(txid)
             | Error::NotFinal { txid, .. }
             | Error::Rejected { txid, .. }
             | Error::Unfinished { txid, .. }

@@ -106,7 +106,7 @@ fn on_session<'a, const IS_WHOLE: bool>(
     arguments: Arguments,
 ) -> LocalBoxFuture<'a, Result<Value, Failure>> {
     match method {
-        "openWallet" => session.open_wallet(arguments).err_into().boxed_local(),
+        "openWallet" => session.open_wallet(arguments, IS_WHOLE).err_into().boxed_local(),
         "balance" => receiving::balance(session, arguments).err_into().boxed_local(),
         "history" if IS_WHOLE => receiving::history(session, arguments).err_into().boxed_local(),
         "history" => receiving::transactions(session, arguments).err_into().boxed_local(),
@@ -122,6 +122,7 @@ fn on_session<'a, const IS_WHOLE: bool>(
         "forget" => paying::forget(session, arguments).err_into().boxed_local(),
         "payRequest" => paying::pay::<IS_WHOLE>(session, method, arguments).boxed_local(),
         "pay" | "refund" if IS_WHOLE => paying::pay::<IS_WHOLE>(session, method, arguments).boxed_local(),
+        "publish" if IS_WHOLE => paying::publish(session, arguments).err_into().boxed_local(),
         "addresses" if IS_WHOLE => receiving::addresses(session, arguments).err_into().boxed_local(),
         "newAddress" if IS_WHOLE => receiving::new_address(session, arguments).err_into().boxed_local(),
         "payments" if IS_WHOLE => receiving::payments(session, call, arguments).err_into().boxed_local(),

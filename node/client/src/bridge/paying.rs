@@ -3,7 +3,7 @@
 use super::failure::Failure;
 use super::session::Session;
 use super::values::{Arguments, amount, date, memo, object, payees, required, text};
-use crate::keys::format_time;
+use crate::keys::{BuildError, format_time};
 use crate::payments::payer::PayFailure;
 use crate::{Address, Earlier, Error, Invoice, Observer, Order, Paid, Wallet};
 use futures::future::{FutureExt, join};
@@ -190,6 +190,24 @@ pub(super) async fn cancel(session: &Session, mut arguments: Arguments) -> Resul
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Publishes the wallet's old ids. The caller has to allow the fee, which the first refusal names.
+pub(super) async fn publish(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+    let wallet = session.wallet(&mut arguments)?;
+    let max = arguments.amount("maxFee")?.unwrap_or_default();
+    let mut options = Order::many([]);
+    options.fee_rate = arguments.count("feeRate")?;
+    options.wait = timeout(&mut arguments)?.unwrap_or(options.wait);
+    options.again = arguments.flag("again")?;
+    arguments.finish()?;
+    let mut witness = Witness::default();
+    let plan = wallet.plan_publication(&options, &mut witness).boxed_local().await?;
+    if plan.fee > max {
+        return Err(BuildError::FeeTooHigh { paid: Amount::ZERO, fee: plan.fee, max }.into());
+    }
+    wallet.publish(&plan, &mut witness).boxed_local().await?;
+    Ok(object([("ids", plan.ids.into()), ("fee", amount(plan.fee))]))
 }
 
 pub(super) async fn forget(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {

@@ -12,6 +12,7 @@ use super::host::JavaScript;
 use super::values::{Arguments, date, network, object, text};
 use crate::keys::Phrase;
 use crate::networks::is_disposable;
+use crate::payments::payer::Regime;
 use crate::{Chain, Client, Error, Trust, Wallet};
 use serde_json::Value;
 use std::cell::{OnceCell, RefCell};
@@ -59,8 +60,8 @@ impl Session {
         SESSION.with(|cell| cell.get().cloned()).ok_or_else(|| Error::input("the module is not connected"))
     }
 
-    /// Opens the wallet of a phrase, or creates one from random bytes.
-    pub(super) async fn open_wallet(&self, mut arguments: Arguments) -> Result<Value, Error> {
+    /// Opens the wallet of a phrase, or creates one from random bytes. Only programs choose ids; pages make them up.
+    pub(super) async fn open_wallet(&self, mut arguments: Arguments, is_program: bool) -> Result<Value, Error> {
         let entropy = arguments.optional_text("entropy")?;
         let phrase = match &entropy {
             Some(entropy) => Phrase::from_entropy(&hex::decode(entropy).unwrap_or_default())?,
@@ -70,6 +71,9 @@ impl Session {
         let is_dev = is_disposable(self.chain.genesis());
         let state = Path::new(if is_dev { "dev" } else { "wallets" });
         let wallet = Wallet::from_phrase(self.chain.duplicate(), phrase, Some(state))?;
+        if !is_program {
+            wallet.reach(Regime::Local);
+        }
         if entropy.is_some() {
             wallet.counter.note_birth(self.chain.host()).await?;
         }

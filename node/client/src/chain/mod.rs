@@ -15,6 +15,7 @@
 //! | `used_addresses` | the search for the addresses that a wallet has handed out |
 //! | `history/` | past payments |
 //! | `invoice`, `watch/` | the payments of a request, and each new one |
+//! | `ids` | the spenders of id coins |
 //! | `sending` | a signed transaction, until its outcome is proven |
 //! | `halt_forecast` | bonds and withdrawals that would halt the chain |
 
@@ -25,6 +26,7 @@ mod connect;
 pub(crate) mod halt_forecast;
 mod headers;
 pub mod history;
+pub(crate) mod ids;
 pub(crate) mod invoice;
 mod receipts;
 pub(crate) mod sending;

@@ -4,7 +4,9 @@
 //! ends the doubt: that of the transaction, or that of another one that spent its coins.
 
 use crate::chain::history::{Extent, Query, payers};
+use crate::chain::ids::{IdUse, pays_nobody};
 use crate::host::Stopwatch;
+use crate::keys::id_coins;
 use crate::rpc::{LAG_WAIT, Obstacle, Presence, Refusal, Sent};
 use crate::{Chain, Error};
 use futures::future::{Either, select};
@@ -57,7 +59,7 @@ impl Paid {
 /// The proven outcome of some attempts.
 pub(crate) enum Settled {
     Paid(Paid),
-    /// This final transaction has spent a coin of each attempt.
+    /// This final transaction has spent a coin of the attempt that was sent.
     Defeated(TransactionBody),
 }
 
@@ -66,6 +68,8 @@ struct Unsettled {
     /// The last obstacle.
     reason: String,
     was_accepted: bool,
+    /// The error for an id coin whose spender no node proves.
+    used_id: Option<Error>,
 }
 
 /// Returns whether a final transaction has spent a coin of each attempt, so that none can win.
@@ -77,12 +81,13 @@ pub(crate) fn defeats(winner: &TransactionBody, attempts: &[Transaction]) -> boo
 
 /// Returns whether a transaction is one that [`Wallet::cancel`](crate::Wallet::cancel) makes.
 pub(crate) fn is_cancellation(body: &TransactionBody) -> bool {
-    body.memo == CANCEL_MEMO && matches!(&body.outputs[..], [only] if payers(body).contains(only.lock.owner()))
+    pays_nobody(body, CANCEL_MEMO)
 }
 
 /// Returns the error for a transaction whose money `winner` has spent.
 pub(crate) fn rejected(txid: Txid, winner: &TransactionBody) -> Error {
-    Error::Rejected { txid, reason: format!("its money was spent by {}", winner.txid()) }
+    let what = if id_coins(winner).next().is_some() { "id or money" } else { "money" };
+    Error::Rejected { txid, reason: format!("its {what} was spent by {}", winner.txid()) }
 }
 
 impl Chain {
@@ -114,7 +119,8 @@ impl Chain {
         max_fee: Option<Amount>,
         wait: Duration,
     ) -> Result<Settled, Error> {
-        let mut state = Unsettled { reason: "the node did not answer in time".to_owned(), was_accepted: false };
+        let mut state =
+            Unsettled { reason: "the node did not answer in time".to_owned(), was_accepted: false, used_id: None };
         // Without a wait, a node that hangs has the timeout of a call, and the next one gets its chance.
         let limit = if wait.is_zero() { 2 * BUSY_TIMEOUT } else { wait.saturating_add(ANSWER_GRACE) };
         let tries = Box::pin(self.resend(transaction, attempts, max_fee, wait, &mut state));
@@ -123,7 +129,8 @@ impl Chain {
             Either::Left((None, _)) => {}
             Either::Right(_) => self.client().leave(self.client().turn()),
         }
-        Err(Error::NotFinal { txid: transaction.txid(), reason: state.reason, was_accepted: state.was_accepted })
+        let Unsettled { reason, was_accepted, used_id } = state;
+        Err(used_id.unwrap_or(Error::NotFinal { txid: transaction.txid(), reason, was_accepted }))
     }
 
     /// Offers a transaction until it is settled, all nodes have refused it, or `wait` is over between two calls.
@@ -158,7 +165,7 @@ impl Chain {
             let is_temporary = match refusal {
                 None | Some(Refusal::Busy { .. } | Refusal::Temporary) => true,
                 // Behind a gateway, this node may not know a coin yet, or the next one may not know its spender.
-                Some(Refusal::MissingInput | Refusal::SpentByFinal) => watch.elapsed() < LAG_WAIT,
+                Some(Refusal::MissingInput | Refusal::SpentByFinal | Refusal::IdUsed) => watch.elapsed() < LAG_WAIT,
                 Some(_) => false,
             };
             refusals += usize::from(!is_temporary && !state.was_accepted);
@@ -166,10 +173,22 @@ impl Chain {
             if let Some(paid) = self.winner(attempts).await {
                 return Some(Settled::Paid(Paid { earlier: paid.txid != txid, ..paid }));
             }
+            if matches!(refusal, Some(Refusal::IdUsed | Refusal::MissingInput)) || name == "committed" {
+                match self.first_used_id(&transaction.body).await {
+                    Some(IdUse::Final(spender)) if spender.txid == txid => return Some(paid(spender.proven, None)),
+                    Some(IdUse::Final(spender)) => return Some(Settled::Defeated(spender.body.clone())),
+                    Some(IdUse::Unknown(height)) => {
+                        state.used_id = Some(Error::IdUsed { what: format!("an id of {txid}"), height });
+                        return None;
+                    }
+                    _ => {}
+                }
+            }
+            let sent = std::slice::from_ref(transaction);
             let spender = match refusal {
                 // A node names the spender only until that is in a block.
-                Some(Refusal::MissingInput) => self.spender_in_history(attempts).await,
-                _ => self.spender_among(conflict.as_slice(), attempts).await,
+                Some(Refusal::MissingInput) => self.spender_in_history(sent).await,
+                _ => self.spender_among(conflict.as_slice(), sent).await,
             };
             if let Some(other) = spender {
                 return Some(Settled::Defeated(other));
@@ -211,6 +230,13 @@ impl Chain {
             };
             self.host().sleep(delay.clamp(RETRY_DELAY, BUSY_DELAY_MAX)).await;
         }
+    }
+
+    /// Returns the state of the first id coin of a transaction that is spent for good.
+    async fn first_used_id(&self, body: &TransactionBody) -> Option<IdUse> {
+        let coins = Vec::from_iter(id_coins(body));
+        let uses = if coins.is_empty() { Vec::new() } else { Box::pin(self.id_uses(&coins)).await.ok()? };
+        uses.into_iter().find(|used| matches!(used, IdUse::Final(_) | IdUse::Unknown(_)))
     }
 
     /// Searches the payers' latest transactions for a final one that rules out all attempts.

@@ -8,7 +8,7 @@ use super::source::WalletSource;
 use crate::chain::history::{Csv, Entry, Extent, Kind, net};
 use crate::exit::Exit;
 use crate::keys::format_time;
-use crate::payments::payroll::list_id;
+use crate::payments::order::list_id;
 use crate::{Chain, Error};
 use clap::Args;
 use serde_json::{Value, json};

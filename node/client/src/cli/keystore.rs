@@ -2,6 +2,7 @@
 
 use super::group::GroupArgs;
 use super::node_args::NodeArgs;
+use super::publish::PublishArgs;
 use super::source::WalletSource;
 use super::state::counter;
 use super::succession::InheritArgs;
@@ -12,7 +13,7 @@ use crate::cli::output::{BOLD, GOOD, Output, WARN, styled};
 use crate::cli::terminal::{chosen_passphrase, new_passphrase, read_phrase, typed_phrase};
 use crate::exit::Exit;
 use crate::keys::{
-    ACCOUNT, ADDRESSES_MAX, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target,
+    ACCOUNT, ADDRESSES_MAX, IdKey, Phrase, UnlockedWallet, WatchOnly, create_private, directory_of, link_target,
     parse_public_key, path_text, replace_private,
 };
 use crate::networks::refuse_dev_wallet;
@@ -50,6 +51,8 @@ pub enum WalletCommand {
     Move,
     /// Take over the paid ids and requests of a wallet that this one replaces.
     Inherit(InheritArgs),
+    /// Write the ids that only this state directory knows to the chain, so that no copy pays them again.
+    Publish(PublishArgs),
 }
 
 /// Arguments of `wallet export`.
@@ -57,7 +60,8 @@ pub enum WalletCommand {
 pub struct ExportArgs {
     /// The new file, or an earlier export to extend. Use it with --keystore.
     file: PathBuf,
-    /// Number of keys, which limits its addresses [default: 1,000 more than are in use].
+    /// Number of keys, which limits its addresses. With 1, as for a group, the file cannot pay ids
+    /// [default: 1,000 more than are in use].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
     keys: Option<u16>,
 }
@@ -117,6 +121,7 @@ impl WalletCommand {
             Self::Export(args) => export(args, source, output).await,
             Self::Passphrase(args) => change_passphrase(args, source, output),
             Self::Move => move_wallet(node, source, output).await,
+            Self::Publish(args) => Box::pin(args.run(node, source, output)).await,
             Self::Inherit(args) => args.run(node, source, output).await,
         }
     }
@@ -179,15 +184,21 @@ async fn import_public_key(
     output: Output,
 ) -> Result<Exit, Error> {
     let file = source.file()?;
-    refuse_existing(&file)?;
     let bytes = File::open(key_file).and_then(read_bytes).map_err(Error::io("read", key_file))?;
     let key = parse_public_key(&bytes).map_err(|error| Error::input(format!("{}: {error}", key_file.display())))?;
+    // A file of a version up to 0.7.0 does not say that its key is a device's.
+    let is_older = |old: &WatchOnly| old.keys == [key] && old.network == network && old.id_key().is_none();
+    let is_renewed = matches!(WalletFile::read(&file), Ok(WalletFile::WatchOnly(old)) if is_older(&old));
+    if !is_renewed {
+        refuse_existing(&file)?;
+    }
     let signer = source.signer(output);
     if let Some(signer) = &signer {
         output.detail("the signer signs random bytes, which pay nothing, to show that it holds the key");
         signer.ask(&rand::random(), &[key]).await?;
     }
-    create_private(&file, format!("{}\n", WatchOnly::new(network, vec![key], 1)).as_bytes())?;
+    let write = if is_renewed { replace_private } else { create_private };
+    write(&file, format!("{}\n", WatchOnly::new(network, vec![key], 1, Some(IdKey::PUBLIC))).as_bytes())?;
     let address = address_text(&Owner::from(&key), network);
     output.result(&json!({"keystore": file, "network": network, "addresses": [address]}), || {
         format!("{} {}\naddress: {address}", styled(GOOD, "watch-only wallet:"), file.display())
@@ -264,7 +275,9 @@ async fn export(args: &ExportArgs, source: &WalletSource, output: Output) -> Res
     let count = args.keys.map_or(used + SPARE_KEYS, usize::from).clamp(least, ADDRESSES_MAX);
     let keys = wallet.phrase.keys(wallet.network, ACCOUNT, 0..count as u32).iter().map(SecretKey::public).collect();
     let write = if earlier.is_some() { replace_private } else { create_private };
-    write(&args.file, format!("{}\n", WatchOnly::new(wallet.network, keys, used)).as_bytes())?;
+    // The members of a group exchange files of one key, and have no business with each other's ids.
+    let id_key = wallet.keys().first().map(IdKey::of).filter(|_| args.keys != Some(1));
+    write(&args.file, format!("{}\n", WatchOnly::new(wallet.network, keys, used, id_key)).as_bytes())?;
     if earlier.is_none() && exported(state.as_ref()).is_some() {
         output.warn("this file may repeat addresses that an earlier export has handed out; extend that file instead");
     }

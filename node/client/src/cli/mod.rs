@@ -7,9 +7,12 @@ pub mod completions;
 mod definition;
 mod deliver;
 mod draft_file;
+mod draft_ids;
 mod group;
 mod history;
+mod id_status;
 mod keystore;
+mod list_file;
 mod method;
 mod node_args;
 mod offline;
@@ -18,6 +21,7 @@ mod parts;
 mod paying;
 mod period;
 pub mod program;
+mod publish;
 mod receipt;
 mod request;
 mod row_files;
@@ -69,7 +73,7 @@ use std::process::ExitCode;
         time-cli rpc getblock 12 2                     the same, with parameters (JSON where it is JSON)\n  \
         time-cli rpc help getblock                     what the node says about a method\n\n\
         Exit codes: 0 ok, 1 failed or refused, 2 wrong command line, wallet or access, 5 node unreachable,\n\
-        6 not paid (`status --wait` or `--exit-code`)."
+        6 not paid (`status --id`, `--wait` or `--exit-code`), 7 id used and its outcome unknown."
 )]
 struct TimeCli {
     #[command(flatten)]
@@ -103,9 +107,9 @@ enum Command {
     /// Send money by a link, to a person without a wallet.
     #[command(subcommand)]
     Voucher(voucher::VoucherCommand),
-    /// List the payments whose outcome is unknown, or whose result was never printed.
+    /// List the payments whose outcome is unknown or was never printed, and the lists with unpaid rows.
     Unfinished,
-    /// Stop a payment that is not final, or give an id up.
+    /// Stop a payment that is not final, or close an id for good.
     Cancel(unfinished::CancelArgs),
     /// Show and sign a file of --unsigned, without a node.
     Sign(offline::SignArgs),
@@ -113,7 +117,7 @@ enum Command {
     Submit(offline::SubmitArgs),
     /// Make a payment request: a link, or a QR code.
     Request(request::RequestArgs),
-    /// Show whether a payment request is open, paid, underpaid, overpaid, late or expired.
+    /// Show whether a payment request is open, paid, underpaid, overpaid, late or expired, or the state of an id.
     Status(request::StatusArgs),
     /// Show or export the payments of the wallet.
     History(history::HistoryArgs),

@@ -2,6 +2,8 @@
 
 use super::bonds::{read_validator_key, tell_of_withdrawals, warn_of_burning};
 use super::draft_file::{DraftFile, Origin, is_bonded, read_draft, txids};
+use super::draft_ids::{DraftIds, compare};
+use super::list_file::{ListArgs, list_bytes};
 use super::node_args::NodeArgs;
 use super::output::Output;
 use super::parts;
@@ -9,18 +11,19 @@ use super::paying::{Printer, amount};
 use super::source::WalletSource;
 use super::summary::{Summary, paying_group, signed_members};
 use super::terminal::{confirm, unconfirmed};
-use super::wallet_file::owners_of;
+use super::wallet_file::{WalletFile, owners_of};
 use crate::chain::history::payers;
 use crate::exit::Exit;
 use crate::host::Host;
-use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, GAP};
+use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, GAP, IdKey, has_id_coin};
 use crate::payments::journal::Author;
 use crate::payments::payer::pays_order;
-use crate::payments::payroll::{ListFiles, Progress};
+use crate::payments::payroll::{Access, ListFiles, Progress};
 use crate::system::System;
 use crate::text::date;
 use crate::{Chain, Error, Wallet};
 use clap::Args;
+use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::address::{NetworkKind, Owner};
@@ -63,6 +66,11 @@ pub struct SignArgs {
     /// Sign although the request has expired, or --output holds another signed payment.
     #[arg(long)]
     force: bool,
+    /// Sign only if each payment is a row of this list. Give the options with which the list was drafted.
+    #[arg(long, value_name = "FILE", conflicts_with = "validator_key")]
+    list: Option<PathBuf>,
+    #[command(flatten)]
+    columns: ListArgs,
 }
 
 impl SignArgs {
@@ -84,7 +92,13 @@ impl SignArgs {
             (Some(_), Some(_), _) => return Err(Error::input("sign with --signer and with --validator-key in turn")),
             (Some(signer), None, _) => {
                 let own: Vec<Owner> = draft.transactions().iter().flat_map(|one| payers(&one.body)).collect();
-                self.approve(&draft, kind, &own, output)?;
+                // The wallet of an exported phrase may have a signer too.
+                let exported = source.keystore.as_ref().and_then(|_| source.read().ok()).and_then(|file| match file {
+                    WalletFile::WatchOnly(file) => file.id_key(),
+                    WalletFile::Keystore(_) => None,
+                });
+                let id_key = exported.filter(|_| group.is_none()).unwrap_or(IdKey::PUBLIC);
+                self.approve(&draft, kind, &own, Some(id_key), output)?;
                 signer.sign_for_payers(&mut draft).await?;
             }
             (None, None, Some(group)) => {
@@ -95,7 +109,7 @@ impl SignArgs {
                 if keys.is_empty() {
                     return Err(Error::input("this wallet is no member of the group; choose another --keystore"));
                 }
-                self.approve(&draft, kind, &[Owner::from(&group.key())], output)?;
+                self.approve(&draft, kind, &[Owner::from(&group.key())], Some(IdKey::PUBLIC), output)?;
                 draft.sign(&keys);
             }
             (None, ..) => {
@@ -107,7 +121,8 @@ impl SignArgs {
                     ));
                 }
                 let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
-                self.approve(&draft, kind, &own, output)?;
+                let id_key = keys.first().map(IdKey::of).filter(|_| self.validator_key.is_none());
+                self.approve(&draft, kind, &own, id_key, output)?;
                 draft.sign(&keys);
             }
         }
@@ -120,8 +135,28 @@ impl SignArgs {
     }
 
     /// Shows a draft, and fails unless its fees are within the limit and the person agrees.
-    fn approve(&self, draft: &Draft, kind: Option<NetworkKind>, own: &[Owner], output: Output) -> Result<(), Error> {
-        Summary { draft, kind, own: &own.iter().copied().collect() }.show(output);
+    fn approve(
+        &self,
+        draft: &Draft,
+        kind: Option<NetworkKind>,
+        own: &[Owner],
+        id_key: Option<IdKey>,
+        output: Output,
+    ) -> Result<(), Error> {
+        let own = own.iter().copied().collect();
+        let ids = DraftIds::of(draft, id_key)?;
+        let mut summary = Summary { draft, kind, own: &own, ids: Some(&ids), is_compared: false };
+        if let Some(path) = &self.list {
+            let rows = self.columns.read(path, &list_bytes(path)?, draft.network(), usize::MAX)?.rows;
+            let count = compare(draft, &rows, &own)?;
+            let value = json!({"list": path, "rows": rows.len(), "paid": count});
+            output.announce(
+                &value,
+                &format!("the file pays {count} of the list's {} rows, and nothing else", rows.len()),
+            );
+            summary.is_compared = true;
+        }
+        summary.show(output);
         draft.check_fee(self.max_fee)?;
         if self.yes || confirm("Sign?") { Ok(()) } else { Err(unconfirmed()) }
     }
@@ -196,14 +231,14 @@ fn wallet_keys(
     Ok(if suffice(&near) { near } else { first(ADDRESSES_MAX) })
 }
 
-/// Warns of a payment that `wallet` has not drafted, since only its record says whether to look for an equal one.
+/// Warns of a payment that neither an id coin nor the journal of `wallet` guards.
 async fn warn_unless_recorded(draft: &Draft, wallet: Option<&Wallet>, output: Output) -> Result<(), Error> {
     // Cancellations and withdrawals have no record, and cannot be made twice.
-    let Some(body) = draft.transactions().iter().map(|one| &one.body).find(|body| pays_order(body)) else {
-        return Ok(());
-    };
+    let mut bodies = draft.transactions().iter().map(|one| &one.body);
+    let Some(body) = bodies.find(|body| pays_order(body) && !has_id_coin(body)) else { return Ok(()) };
     if let Some(wallet) = wallet
-        && matches!(wallet.journal.lock().await?.author(body.txid()).await?, Author::Journal)
+        && (wallet.id_of(draft).is_some()
+            || matches!(wallet.journal.lock().await?.author(body.txid()).await?, Author::Journal))
     {
         return Ok(());
     }
@@ -219,7 +254,7 @@ pub struct SubmitArgs {
     /// Seconds to wait for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     wait: u64,
-    /// Send although a copy of the wallet has made an equal payment, or somebody has paid the request.
+    /// Send although somebody has paid the request, or the wallet has payments that the state directory lacks.
     #[arg(long)]
     again: bool,
     /// Send although the request has expired, or a bond or withdrawal in the file would halt the chain.
@@ -276,9 +311,10 @@ impl SubmitArgs {
             let wallet = source.open_locked(node, output).await?;
             if let Some(first) = draft.transactions().first()
                 && draft.missing().is_empty()
-                && let Some(files) = ListFiles::of_draft(&wallet, first.txid()).await?
+                && let named = wallet.id_of(draft).filter(|_| draft.remarks.is_list).map(str::to_owned)
+                && let Some(id) = ListFiles::id_of_draft(&wallet, first.txid()).await?.or(named)
             {
-                let list = Progress::of_saved(files).await?;
+                let list = Box::pin(Progress::of(ListFiles::of(&wallet, &id, Access::Write).await?, None)).await?;
                 return Box::pin(parts::submit(list, draft, self.again, wait, output)).await.map(|()| Exit::Ok);
             }
             self.check(draft, wallet.chain(), output).await?;

@@ -1,29 +1,43 @@
-//! Shows the paying, drafting and submitting of the parts of a [list](crate::payments::payroll).
+//! Shows the parts of a [list](crate::payments::payroll) while they are paid or submitted.
 
-use super::draft_file::{DRAFT_BYTES_MAX, DraftFile};
 use super::output::{GOOD, Output, styled};
-use super::paying::{FeeArgs, Printer, drafted, shown};
+use super::paying::Printer;
 use super::program::quoted;
-use crate::chain::sending::is_cancellation;
 use crate::keys::{Draft, format_time};
-use crate::payments::payroll::{Payroll, Progress, sum};
-use crate::{Error, Observer, Order, Paid};
+use crate::payments::order::without_change;
+use crate::payments::payer::{Submission, pays_order};
+use crate::payments::payroll::{Progress, sum};
+use crate::{Error, Observer, Paid};
 use serde_json::json;
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
 
-/// Shows each warning once, since most apply to every part.
-struct PartObserver {
-    printer: Printer,
+/// Shows each part in a line, and each warning once, since most apply to every part.
+pub(super) struct PartObserver {
+    pub(super) printer: Printer,
+    /// Whether the list has one transaction, which is then shown like any payment.
+    pub(super) is_only: bool,
+    output: Output,
     warnings: BTreeSet<String>,
+    /// The part that is final and not announced yet, with the number of its rows.
+    latest: Option<(Txid, usize)>,
 }
 
 impl PartObserver {
-    const fn new(output: Output) -> Self {
-        Self { printer: Printer::new(output), warnings: BTreeSet::new() }
+    pub(super) const fn new(output: Output) -> Self {
+        Self { printer: Printer::new(output), is_only: false, output, warnings: BTreeSet::new(), latest: None }
+    }
+
+    /// Shows the part that has just become final, if there is one.
+    pub(super) fn announce(&mut self, number: usize, count: usize) {
+        let Some((txid, rows)) = self.latest.take() else { return };
+        // Copies that pay the same list cut it differently.
+        let parts = count.max(number);
+        let value = json!({"part": number, "parts": parts, "rows": rows, "txid": txid});
+        self.output.announce(&value, &format!("part {number} of {parts} is final, with {rows} row(s): {txid}"));
     }
 }
 
@@ -37,133 +51,53 @@ impl Observer for PartObserver {
             self.printer.warning(text);
         }
     }
+
+    fn sending(&mut self, transaction: &Transaction) {
+        if self.is_only {
+            self.printer.sending(transaction);
+        }
+    }
+
+    fn paid(&mut self, paid: &Paid) {
+        match (pays_order(&paid.body), self.is_only) {
+            (false, _) => {}
+            (true, true) => self.printer.paid(paid),
+            (true, false) => self.latest = Some((paid.txid, without_change(&paid.body).len())),
+        }
+    }
 }
 
-/// Shows that a part is paid.
-fn announce(payroll: &Payroll, part: usize, paid: &Paid, output: Output) {
-    let number = part + 1;
-    let parts = payroll.part_count();
-    let rows = payroll.rows(part).len();
-    let value = json!({"part": number, "parts": parts, "rows": rows, "txid": paid.txid});
-    output.announce(&value, &format!("part {number} of {parts} is final, with {rows} row(s): {}", paid.txid));
-}
-
-/// Prints the result of a list whose parts are all final.
-fn report(progress: &Progress<'_>, is_earlier: bool, output: Output) {
-    let Progress { payroll, .. } = progress;
-    let rows = (0..payroll.part_count()).flat_map(|part| payroll.rows(part));
-    let total = sum(rows.map(|row| row.amount));
-    let fee = sum(progress.payments().values().map(|payment| payment.fee));
-    let txids: Vec<Txid> = progress.payments().values().map(|payment| payment.txid).collect();
+/// Prints the result of a list whose rows are all paid.
+pub(super) fn report(progress: &Progress<'_>, is_earlier: bool, output: Output) {
+    let tally = &progress.tally;
+    let total = sum(tally.rows().map(|(row, _)| row.amount));
+    let fee = sum(progress.fees.values().copied());
+    let txids = Vec::from_iter(progress.fees.keys());
     let earlier = if is_earlier { "; earlier tries paid them, so nothing new was sent" } else { "" };
     let text = format!(
         "{}: {} rows, {} TIME in {} transactions, fee {} TIME{earlier}",
         styled(GOOD, "final"),
-        payroll.row_count(),
+        tally.paid_count(),
         format_time(total),
         txids.len(),
         format_time(fee)
     );
     let value = json!({
-        "id": payroll.id, "status": "final", "rows": payroll.row_count(), "total": total, "fee": fee, "txids": txids,
+        "id": tally.id, "status": "final", "rows": tally.paid_count(), "total": total, "fee": fee, "txids": txids,
         "earlier": is_earlier,
     });
     output.payment(&value, &text);
 }
 
 /// Keeps the error of one part from passing for that of the whole list.
-fn in_context(error: Error, progress: &Progress<'_>, output: Output) -> Error {
-    let (paid, parts) = (progress.payments().len(), progress.payroll.part_count());
-    if paid > 0 {
-        output.warn(&format!("{paid} of {parts} parts are final; the error below is only about the rest"));
-    }
-    match error {
-        // The usual hint names --again, which would also repeat the other parts that the copy has paid.
-        Error::PaidByCopy(txid) => {
-            Error::Limit(format!("a copy of this wallet has just made a payment that equals a part, {txid}"))
-        }
-        other => other,
+pub(super) fn in_context(progress: &Progress<'_>, output: Output) {
+    let (paid, rows) = (progress.tally.paid_count(), progress.tally.rows().len());
+    if (1..rows).contains(&paid) {
+        output.warn(&format!("{paid} of {rows} rows are paid; the error below is only about the rest"));
     }
 }
 
-/// One run of `send-many` for a list of several parts.
-pub(super) struct PartPayer<'a> {
-    pub(super) progress: Progress<'a>,
-    fee: &'a FeeArgs,
-    /// The fees and the waiting time of each part.
-    options: Order,
-    observer: PartObserver,
-    output: Output,
-}
-
-impl<'a> PartPayer<'a> {
-    pub(super) fn new(progress: Progress<'a>, fee: &'a FeeArgs, output: Output) -> Result<Self, Error> {
-        fee.unsigned.as_deref().map(DraftFile::new).transpose()?;
-        Ok(Self { progress, fee, options: fee.apply(Order::many([])), observer: PartObserver::new(output), output })
-    }
-
-    /// Returns the fee of the unpaid parts, or `None` if this run has nothing to pay.
-    pub(super) async fn check(&mut self) -> Result<Option<Amount>, Error> {
-        let Self { progress, fee, options, observer, output } = self;
-        let observer = RefCell::new(observer);
-        let checked = async {
-            fee.forget_first(progress.wallet()).await?;
-            progress
-                .check(options, fee.paid_by, fee.unsigned.is_some(), &|text| observer.borrow_mut().warning(text))
-                .await
-        };
-        checked.await.map_err(|error| in_context(error, progress, *output))
-    }
-
-    /// Tells of the parts that this id has paid.
-    pub(super) fn tell_of_earlier_payments(&self) {
-        let paid = self.progress.payments().len();
-        if paid > 0 {
-            let rest = self.progress.unpaid_rows().count();
-            self.output.note(&format!("{paid} part(s) are final already; the fee is that of the other {rest} row(s)"));
-        }
-    }
-
-    /// Pays or drafts the unpaid parts, and prints the result.
-    pub(super) async fn pay(&mut self) -> Result<(), Error> {
-        self.pay_parts().await.map_err(|error| in_context(error, &self.progress, self.output))
-    }
-
-    async fn pay_parts(&mut self) -> Result<(), Error> {
-        let wallet = self.progress.wallet();
-        let mut is_earlier = true;
-        while let Some((part, order)) = self.progress.next_order(&self.options, self.fee.paid_by).await? {
-            if let Some(path) = &self.fee.unsigned {
-                return self.draft(&order, DraftFile::new(path)?).await;
-            }
-            let paid = wallet.pay_keeping_cause(&order, &mut self.observer).await;
-            let paid = paid.map_err(|failure| shown(failure, self.output))?;
-            self.progress.note(part, &paid);
-            announce(&self.progress.payroll, part, &paid, self.output);
-            is_earlier = false;
-        }
-        self.progress.end().await;
-        report(&self.progress, is_earlier, self.output);
-        Ok(())
-    }
-
-    /// Writes the unpaid parts into one file. `order` is that of the first.
-    async fn draft(&mut self, order: &Order, file: DraftFile<'_>) -> Result<(), Error> {
-        let wallet = self.progress.wallet();
-        let first = drafted(wallet, order, &mut self.observer).await?;
-        let transactions = self.progress.draft_rest(order, &first, &self.options, DRAFT_BYTES_MAX).await?;
-        let unpaid = self.progress.unpaid().count();
-        if transactions.len() < unpaid {
-            self.output.warn(&format!(
-                "the file pays {} of the {unpaid} unpaid parts; repeat this command after you have submitted it",
-                transactions.len()
-            ));
-        }
-        file.export(wallet, &wallet.draft_of(transactions), self.output).await
-    }
-}
-
-/// Submits a signed file that was drafted for a list.
+/// Submits a signed file for a list. Its rows are unknown if another copy has drafted it.
 pub(super) async fn submit(
     mut progress: Progress<'_>,
     draft: &Draft,
@@ -171,23 +105,70 @@ pub(super) async fn submit(
     wait: Duration,
     output: Output,
 ) -> Result<(), Error> {
-    let wallet = progress.wallet();
+    Box::pin(submit_parts(&mut progress, draft, again, wait, output))
+        .await
+        .inspect_err(|_| in_context(&progress, output))
+}
+
+async fn submit_parts(
+    progress: &mut Progress<'_>,
+    draft: &Draft,
+    again: bool,
+    wait: Duration,
+    output: Output,
+) -> Result<(), Error> {
+    let id = progress.tally.id.clone();
+    let transactions = draft.transactions();
+    let has_rows = progress.tally.rows().len() > 0;
+    let is_payment = transactions.iter().all(|transaction| pays_order(&transaction.body));
     let mut observer = PartObserver::new(output);
-    let id = quoted(&progress.payroll.id).to_string();
-    if let [only] = draft.transactions()
-        && is_cancellation(&only.body)
-    {
-        // The usual result says "cancelled", which would pass for an answer about the whole list.
-        wallet.submit_checked(draft, again, wait.max(Duration::from_secs(1)), &mut observer).await?;
-        let text = format!("{}\nfinal; next: `time-cli cancel --id {id}` tells which rows are unpaid", only.txid());
-        output.payment(&json!({"txid": only.txid(), "id": progress.payroll.id, "status": "final"}), &text);
+    observer.printer.id = Some(id.clone());
+    observer.is_only = match transactions {
+        [only] => is_payment && without_change(&only.body).len() == progress.tally.rows().len(),
+        _ => false,
+    };
+    if wait.is_zero() && !observer.is_only {
+        return Err(Error::input("--wait 0 does not fit this list, since each of its transactions waits for the last"));
+    }
+    if !(has_rows && is_payment && progress.tally.unpaid_count() == 0) {
+        progress.expect_file(draft).await?;
+    }
+    let mut submission = Submission { draft, id: Some(&id), is_list: true, is_first: true, again, wait };
+    let count =
+        progress.fees.len() + transactions.iter().filter(|one| !progress.fees.contains_key(&one.txid())).count();
+    for transaction in transactions {
+        // Another file may have paid the rest.
+        if has_rows && is_payment && progress.tally.unpaid_count() == 0 {
+            break;
+        }
+        match progress.submit(transaction, submission, &mut observer).await? {
+            Some(paid) if paid.proven.is_none() => return Ok(()),
+            Some(_) => submission.is_first = false,
+            None => {}
+        }
+        observer.announce(progress.fees.len(), count);
+    }
+    progress.wallet().journal.flush().await;
+    if !is_payment || !has_rows {
+        // The usual results would pass for an answer about the whole list.
+        let txids = Vec::from_iter(transactions.iter().map(|transaction| transaction.txid().to_string()));
+        let next = match is_payment {
+            true => format!("status --id {} --list FILE", quoted(&id)),
+            false => format!("cancel --id {}", quoted(&id)),
+        };
+        let text = format!("{}\nfinal; next: `time-cli {next}` tells which rows are unpaid", txids.join("\n"));
+        output.payment(&json!({"txid": txids.first(), "txids": txids, "id": id, "status": "final"}), &text);
         return Ok(());
     }
-    // `submit` checks this too, but its errors are shown as those of one part.
-    progress.ensure_may_go_on(wait)?;
-    let on_final = |payroll: &Payroll, part, paid: &Paid| announce(payroll, part, paid, output);
-    let submitted = progress.submit(draft, again, wait, &mut observer, on_final).await;
-    let is_earlier = submitted.map_err(|error| in_context(error, &progress, output))?;
-    report(&progress, is_earlier, output);
+    if progress.tally.unpaid_count() > 0 {
+        let rest = "the file is paid, but not the whole list; repeat its `send-many --unsigned`";
+        return Err(Error::Limit(rest.to_owned()));
+    }
+    progress.end().await?;
+    match &progress.first_part {
+        _ if observer.printer.reported > 0 => {}
+        Some(paid) if progress.fees.len() == 1 => observer.printer.paid(paid),
+        _ => report(progress, submission.is_first, output),
+    }
     Ok(())
 }

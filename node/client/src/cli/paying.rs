@@ -6,9 +6,9 @@ use super::output::{GOOD, Output, styled};
 use super::source::WalletSource;
 use super::terminal::{confirm, is_interactive};
 use crate::chain::sending::is_cancellation;
-use crate::keys::{AmountError, BuildError, Draft, SelectionError, format_time, parse_amount};
+use crate::keys::{AmountError, BuildError, SelectionError, format_time, has_id_coin, parse_amount};
 use crate::payments::order::Kind;
-use crate::payments::payer::{ANY_ORDER, PayFailure, Tries, refuse_id_of_other};
+use crate::payments::payer::{PayFailure, refuse_id_of_other};
 use crate::text::clean_text;
 use crate::{Balance, Earlier, Error, Observer, Order, Paid, Wallet};
 use clap::Args;
@@ -25,8 +25,8 @@ pub(super) const INPUTS_THAT_FIT: usize = 100;
 /// Options of all commands that pay.
 #[derive(Clone, Debug, Args)]
 pub struct FeeArgs {
-    /// Your name for this payment, such as an invoice number. Within the wallet's state directory an
-    /// id pays once, for ever, so the command can be repeated. It is not sent to anyone.
+    /// Your name for this payment, such as an invoice number. An id pays once, for ever, so the command
+    /// can be repeated. From rule set 5 on, the network enforces that for all copies of the wallet.
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = id)]
     pub id: Option<String>,
     /// Fee in units per byte. A payment counts as at least 1,000 bytes, plus 10,000 for each output
@@ -39,14 +39,14 @@ pub struct FeeArgs {
     /// Seconds to wait for the wallet's other payments and for finality; 0 waits only until a node accepts.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(0..=600))]
     pub wait: u64,
-    /// Pay even though the same request, refund or list was paid before, or a copy of the wallet has made
-    /// an equal payment. Within a state directory, an --id still pays only once.
+    /// Pay even though the same request, refund, list or row was paid before. Until `wallet publish`, also
+    /// accept the wallet's payments that the state directory lacks. An --id that is known still pays only once.
     #[arg(long)]
     pub again: bool,
-    /// Pay nothing, and record this equal payment by a copy of the wallet as that of the --id. For a list
-    /// of several transactions, the later ones are recorded too.
-    #[arg(long, value_name = "TXID", requires = "id", conflicts_with_all = ["again", "unsigned"])]
-    pub paid_by: Option<Txid>,
+    /// Pay nothing, and record this payment, which the state directory lacks, as that of the --id. Repeat
+    /// it for each transaction of a list. Only for ids that were paid without their coin.
+    #[arg(long, value_name = "TXID", requires = "id", conflicts_with_all = ["again", "unsigned"], value_delimiter = ',')]
+    pub paid_by: Vec<Txid>,
     /// Give up this unfinished payment and use other coins. If a node kept it, you may pay twice;
     /// `time-cli cancel` is safe.
     #[arg(long, value_name = "TXID")]
@@ -111,7 +111,6 @@ impl FeeArgs {
     /// Gives up the payment of `--forget`, if there is one.
     pub async fn forget_first(&self, wallet: &Wallet) -> Result<(), Error> {
         if let Some(txid) = self.forget {
-            wallet.journal.keep_attempts(txid).await?;
             wallet.forget(txid).await?;
         }
         Ok(())
@@ -121,18 +120,15 @@ impl FeeArgs {
         let order = self.apply(order);
         let file = self.unsigned.as_deref().map(DraftFile::new).transpose()?;
         self.forget_first(wallet).await?;
-        let tries = self.id.as_deref().map(|id| Tries::of(&wallet.journal.state, wallet.home(), id));
-        if let (Some(id), Some(tries)) = (&self.id, &tries) {
+        if let Some(id) = &self.id {
             let key = order.key();
-            // The amount of a remainder is not fixed.
-            tries.note(if order.rest { ANY_ORDER } else { &key });
             refuse_id_of_other(wallet, id, |other| other == key, &|text| printer.output.warn(text)).await?;
         }
-        if let Some(txid) = self.paid_by {
-            wallet.adopt(&order, txid).await?;
+        for txid in &self.paid_by {
+            wallet.adopt(&order, *txid).await?;
         }
         if let Some(file) = file {
-            let mut draft = drafted(wallet, &order, printer).await?;
+            let mut draft = wallet.draft(&order, printer).await.map_err(|error| for_unsigned(error, wallet, &order))?;
             let may_leave_coins = draft.transactions().iter().any(|one| one.body.inputs.len() >= INPUTS_THAT_FIT);
             // An id names one transaction, so its draft has failed unless that takes all.
             if order.kind == Kind::Everything && order.id.is_none() && may_leave_coins {
@@ -144,16 +140,13 @@ impl FeeArgs {
         printer.id.clone_from(&self.id);
         let paid = wallet.pay_keeping_cause(&order, printer).await.map_err(|failure| shown(failure, printer.output))?;
         wallet.journal.flush().await;
-        if let (Some(tries), Some(_)) = (tries, paid.proven) {
-            tries.end();
-        }
         Ok(Some(paid))
     }
 }
 
-/// Returns the draft of an order, or an error whose advice fits `--unsigned`.
-pub async fn drafted(wallet: &Wallet, order: &Order, observer: &mut impl Observer) -> Result<Draft, Error> {
-    wallet.draft(order, observer).await.map_err(|error| match error {
+/// Returns the error of a draft with advice that fits `--unsigned`.
+pub fn for_unsigned(error: Error, wallet: &Wallet, order: &Order) -> Error {
+    match error {
         // Its hint names --again, which does not apply to an id.
         Error::AlreadyPaid(txid) if order.id.is_some() => {
             Error::Limit(format!("this was already paid by {txid}; there is nothing to sign"))
@@ -164,7 +157,7 @@ pub async fn drafted(wallet: &Wallet, order: &Order, observer: &mut impl Observe
             wallet.chain().address(&wallet.home())
         )),
         other => other,
-    })
+    }
 }
 
 /// Returns the error with which a payment's command ends. Scripts act on the exit code of the cause, and people on its hint.
@@ -194,7 +187,7 @@ pub struct Printer {
     pub is_refund: bool,
     /// Whether the order pays only a remainder.
     pub is_rest: bool,
-    id: Option<String>,
+    pub id: Option<String>,
     /// The last transaction that was sent, and when.
     sent: Option<(Txid, Instant)>,
     /// The earlier payments of the request or refund.
@@ -276,8 +269,9 @@ impl Observer for Printer {
             None => format!("sent, fee {fee} TIME{again}; `time-cli receipt {txid}` succeeds once it is final"),
             Some(_) if is_cancellation(&paid.body) => {
                 format!(
-                    "{}: the payment that had these coins can never be final; fee {fee} TIME",
-                    styled(GOOD, "cancelled")
+                    "{}: no payment with {} can ever be final; fee {fee} TIME",
+                    styled(GOOD, "cancelled"),
+                    if has_id_coin(&paid.body) { "this id" } else { "these coins" }
                 )
             }
             Some(_) if paid.earlier && sent.is_none() => {

@@ -1,8 +1,10 @@
 //! `time-cli request`, `pay` and `status`.
 
+use super::id_status::{self, UNPAID};
+use super::list_file::ListArgs;
 use super::node_args::NodeArgs;
 use super::output::{Output, checked};
-use super::paying::{FeeArgs, Printer, amount, free_text};
+use super::paying::{FeeArgs, Printer, amount, free_text, id};
 use super::receipt::qr_code;
 use super::source::WalletSource;
 use crate::exit::Exit;
@@ -10,12 +12,11 @@ use crate::keys::{PaymentRequest, format_time, read_address};
 use crate::{Chain, Error, Invoice, InvoiceState, Order};
 use clap::Args;
 use serde_json::json;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 
-/// Exit code of `status --wait` and `--exit-code` for a request that was not paid in full and in time.
-const UNPAID: u8 = 6;
 /// Longest wait for a node's time, after which this machine's clock is used. A TLS connection and two
 /// calls take up to five round trips, which may last 1.5 s each.
 const DATING_WAIT: Duration = Duration::from_secs(10);
@@ -139,21 +140,35 @@ impl PayArgs {
 #[derive(Clone, Debug, Args)]
 pub struct StatusArgs {
     /// The payment request: `timecoin:…`, in quotation marks.
-    request: Invoice,
+    #[arg(required_unless_present = "id")]
+    request: Option<Invoice>,
+    /// Show the state of this wallet's id instead. The exit code is 0 only if a receipt shows it as paid.
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["request", "wait"], allow_hyphen_values = true, value_parser = id)]
+    id: Option<String>,
+    /// The rows of that id's list [default: those that the state directory has].
+    #[arg(long, value_name = "FILE", requires = "id")]
+    list: Option<PathBuf>,
     /// Seconds to wait for the full amount. It implies --exit-code.
     #[arg(long, value_name = "SECONDS")]
     wait: Option<u64>,
     /// Exit with 6 unless the request is paid or overpaid.
     #[arg(long)]
     exit_code: bool,
+    #[command(flatten)]
+    columns: ListArgs,
 }
 
 impl StatusArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<ExitCode, Error> {
+        let Some(request) = &self.request else {
+            let wallet = source.open(node, output).await?;
+            let list = self.list.as_deref().map(|path| (path, &self.columns));
+            return Box::pin(id_status::show(&wallet, self.id.as_deref().unwrap_or_default(), list, output)).await;
+        };
         let wait = Duration::from_secs(self.wait.unwrap_or_default());
-        let status = self.request.status(&connect(node, source, output).await?, wait).await?;
+        let status = request.status(&connect(node, source, output).await?, wait).await?;
         output.result(&json!(status), || {
-            let due = self.request.request.amount.map(|due| format!(" of {}", format_time(due))).unwrap_or_default();
+            let due = request.request.amount.map(|due| format!(" of {}", format_time(due))).unwrap_or_default();
             let state = json!(status.state);
             let line =
                 format!("{}: {}{due} TIME received", state.as_str().unwrap_or_default(), format_time(status.received));

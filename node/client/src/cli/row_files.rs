@@ -6,7 +6,7 @@ use crate::payments::payroll::Row;
 use crate::text::read_bytes;
 use crate::{Chain, Error};
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::Path;
 use timecoin_protocol::hash::Txid;
 
@@ -38,16 +38,18 @@ pub(super) struct TxidsFile<'a> {
     path: &'a Path,
     /// The list's id, as the first cell of each row.
     id: String,
+    /// Whether this run has written rows.
+    pub(super) is_begun: bool,
 }
 
 impl<'a> TxidsFile<'a> {
     /// Refuses a place that cannot be written, and any file but that of this id. It may be the list itself, or last
     /// month's file, whose txids would pass for those of this list after a kill.
-    pub(super) fn new(path: &'a Path, id: Option<&str>) -> Result<Self, Error> {
+    pub(super) fn new(path: &'a Path, id: &str) -> Result<Self, Error> {
         if !path.exists() {
             replace_private(path, TXIDS_TITLES.as_bytes())?;
         }
-        let id = text_cell(id.unwrap_or_default(), false);
+        let id = text_cell(id, false);
         let expected = format!("{TXIDS_TITLES}{id},");
         let start = File::open(path).and_then(|file| read_bytes(file.take(expected.len() as u64)));
         let start = start.map_err(Error::io("read", path))?;
@@ -57,21 +59,35 @@ impl<'a> TxidsFile<'a> {
                 path.display()
             )));
         }
-        Ok(Self { path, id })
+        Ok(Self { path, id, is_begun: false })
+    }
+
+    fn text<'r>(&self, rows: impl Iterator<Item = (&'r Row, Option<Txid>)>, chain: &Chain) -> String {
+        let line = |(row, txid): (&Row, Option<Txid>)| {
+            let txid = txid.map(|txid| txid.to_string()).unwrap_or_default();
+            format!("{},{},{},{txid}\n", self.id, row.line, cells(row, chain))
+        };
+        rows.map(line).collect()
     }
 
     /// Writes each row with its line in the list, and with its txid if that is known to be final.
     pub(super) fn write<'r>(
         &self,
-        rows: impl Iterator<Item = (usize, &'r Row, Option<Txid>)>,
+        rows: impl Iterator<Item = (&'r Row, Option<Txid>)>,
         chain: &Chain,
     ) -> Result<(), Error> {
-        let mut text = TXIDS_TITLES.to_owned();
-        for (line, row, txid) in rows {
-            let txid = txid.map(|txid| txid.to_string()).unwrap_or_default();
-            text += &format!("{},{line},{},{txid}\n", self.id, cells(row, chain));
+        Ok(replace_private(self.path, (TXIDS_TITLES.to_owned() + &self.text(rows, chain)).as_bytes())?)
+    }
+
+    /// Adds rows that have just been paid, so that a kill leaves them in the file. The first call replaces its rows.
+    pub(super) fn append(&mut self, rows: &[(Row, Option<Txid>)], chain: &Chain) -> Result<(), Error> {
+        let rows = rows.iter().map(|(row, txid)| (row, *txid));
+        if !std::mem::replace(&mut self.is_begun, true) {
+            return self.write(rows, chain);
         }
-        Ok(replace_private(self.path, text.as_bytes())?)
+        let file = File::options().append(true).open(self.path);
+        file.and_then(|mut file| file.write_all(self.text(rows, chain).as_bytes()))
+            .map_err(Error::io("write", self.path))
     }
 }
 

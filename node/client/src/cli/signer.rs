@@ -65,7 +65,7 @@ impl Signer for ProgramSigner {
         Box::pin(async {
             let own = draft.transactions().iter().flat_map(|transaction| payers(&transaction.body)).collect();
             // The wallet has made this draft, so its kind of network is no claim.
-            Summary { draft, kind: Some(draft.network()), own: &own }.show(self.output);
+            Summary { draft, kind: Some(draft.network()), own: &own, ids: None, is_compared: false }.show(self.output);
             self.sign_for_payers(draft).await
         })
     }

@@ -6,10 +6,9 @@ use super::signer::ProgramSigner;
 use super::state::{State, counter, home, make_writable};
 use super::terminal::{read_phrase, unlock};
 use super::wallet_file::{WalletFile, recognize_created};
-use crate::keys::{ACCOUNT, Keystore, KeystoreError, Phrase, UnlockedWallet, read_key, state_beside};
+use crate::keys::{ACCOUNT, Keystore, KeystoreError, Phrase, UnlockedWallet, WatchOnly, read_key, state_beside};
 use crate::networks::{DEV_ENTROPY, FUNDED, is_disposable, refuse_dev_wallet};
 use crate::payments::journal::Journal;
-use crate::payments::payer::Tries;
 use crate::text::clean_text;
 use crate::{Chain, Client, Error, Trust, Wallet};
 use clap::Args;
@@ -186,7 +185,7 @@ impl WalletSource {
             && counter(Some(state), home).notes(client.host()).await?.count().is_none()
         {
             output.warn(&format!(
-                "{} is a new state directory, so ids that were paid through another one may pay again. If the \
+                "{} is a new state directory, without the wallet's receipts and unfinished payments. If the \
                  keystore was renamed or moved, do the same with its .state directory",
                 state.path.display()
             ));
@@ -283,23 +282,14 @@ impl WalletSource {
     }
 
     async fn unlock_for(&self, id: Option<&str>, node: &NodeArgs, output: Output) -> Result<Wallet, Error> {
-        // A slow node must not hide this try from `cancel`. Only a keystore's state can be found without a node.
-        if let Some(id) = id
-            && let Ok(file) = self.read()
-            && let Ok(Some(state)) = self.state(file.home()?, file.network())
-        {
-            Tries::of(&state.path, file.home()?, id).join()?;
-        }
-        let Connected { chain, keys, state, home } = self.connect(node, output).await?;
+        let Connected { chain, keys, state, .. } = self.connect(node, output).await?;
         let state = state.filter(|state| id.is_none() || !state.is_temporary).ok_or_else(|| {
             Error::input("nothing was sent, since the payment could not be remembered; name a writable --state-dir")
         })?;
-        id.map_or(Ok(()), |id| Tries::of(&state.path, home, id).join())?;
         let path = Some(state.path.as_path());
         let mut wallet = match (keys, self.signer(output)) {
             (Keys::File(WalletFile::WatchOnly(file)), signer) => {
-                let group = file.group();
-                let wallet = Wallet::watch_only(chain, file.keys, file.addresses, path)?.with_group(group);
+                let wallet = watch_only(chain, file, path)?;
                 if let Some(signer) = signer { wallet.with_signer(Arc::new(signer)) } else { wallet }
             }
             // The money would come from another key than the one that the user has in mind.
@@ -336,6 +326,7 @@ impl WalletSource {
         let Connected { chain, keys, state, .. } = self.connect(node, output).await?;
         let state = state.ok_or_else(|| Error::input("no state directory is writable; name one with --state-dir"))?;
         let mut wallet = match keys {
+            Keys::File(WalletFile::WatchOnly(file)) => watch_only(chain, file, Some(&state.path)),
             Keys::File(file) => {
                 Wallet::locked(chain, file.known_owners(Some(&state))?, file.count(), Some(&state.path))
             }
@@ -344,6 +335,13 @@ impl WalletSource {
         wallet.journal.others = state.others;
         Ok(wallet)
     }
+}
+
+fn watch_only(chain: Chain, file: WatchOnly, state: Option<&Path>) -> Result<Wallet, Error> {
+    let group = file.group();
+    let id_key = file.id_key();
+    let wallet = Wallet::watch_only(chain, file.keys, file.addresses, state)?.with_group(group);
+    Ok(if let Some(key) = id_key { wallet.with_id_key(key) } else { wallet })
 }
 
 /// Returns the key of `--from-key`. No error repeats `text`, which may be a mistyped key.

@@ -4,6 +4,7 @@
 //! and long lists come first. The last lines are computed from all transactions, and fit a screen whatever the file holds.
 
 use super::draft_file::is_bonded;
+use super::draft_ids::DraftIds;
 use super::output::{Output, table};
 use crate::Error;
 use crate::chain::history::memo_text;
@@ -18,8 +19,8 @@ use timecoin_protocol::group::{Group, Threshold};
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output as Payee, Transaction};
 
-/// Number of lines for payees in the totals. With the ten others and the question, they fit a screen of 24.
-const PAYEE_LINES_MAX: usize = 12;
+/// Number of lines for payees in the totals. With the eleven others and the question, they fit a screen of 24.
+const PAYEE_LINES_MAX: usize = 11;
 /// Number of characters of a memo that are shown. No valid memo has more.
 const MEMO_CHARS_MAX: usize = 256;
 /// Number of characters of a network's name that are shown.
@@ -80,6 +81,10 @@ pub(super) struct Summary<'a> {
     pub(super) kind: Option<NetworkKind>,
     /// The addresses of the signer. A validator has none, and cannot tell change from a payment.
     pub(super) own: &'a BTreeSet<Owner>,
+    /// The ids, unless the command itself has named them.
+    pub(super) ids: Option<&'a DraftIds>,
+    /// Whether the rows were compared with a list, so that nobody has to read them.
+    pub(super) is_compared: bool,
 }
 
 impl Summary<'_> {
@@ -94,11 +99,15 @@ impl Summary<'_> {
                 output.announce(&self.value(transaction), "");
                 continue;
             }
+            if self.is_compared {
+                continue;
+            }
             if !(is_one && is_whole) {
                 output.detail(&self.rows(transaction));
             }
             memo_line(transaction).iter().for_each(|line| output.detail(line));
         }
+        self.ids.iter().flat_map(|ids| &ids.details).for_each(|line| output.detail(line));
         if let Ok(Some(group)) = paying_group(self.draft) {
             signed_members(self.draft, &group).iter().for_each(|member| output.detail(&format!("signed by {member}")));
         }
@@ -106,7 +115,7 @@ impl Summary<'_> {
         if !(is_one && output.json) {
             let total = self.to_others(&outputs);
             output.announce(
-                &json!({"transactions": transactions.len(), "total": total, "fee": self.draft.fee()}),
+                &json!({"transactions": transactions.len(), "total": total, "fee": self.draft.fee(), "ids": self.ids.map(|ids| &ids.value)}),
                 &totals,
             );
         }
@@ -192,6 +201,7 @@ impl Summary<'_> {
         if let Ok(Some(group)) = paying_group(self.draft) {
             lines.push(format!("from {}, a group of {}", self.address(&Owner::from(&group.key())), group.threshold()));
         }
+        lines.extend(self.ids.map(|ids| ids.line.clone()));
         lines.push(format!("network {}", self.draft.genesis()));
         lines.push(self.network_line());
         (lines.join("\n"), is_whole)
@@ -209,8 +219,9 @@ impl Summary<'_> {
                 Lock::Unbonding { validator, .. } => entry.push(format!(" withdrawn from {validator}")),
             }
             if lines.len() + entry.len() > PAYEE_LINES_MAX {
+                let place = if self.is_compared { "as in the list" } else { "listed above" };
                 let rest = format_time(sum(payees.iter().skip(shown).map(|payee| payee.amount)));
-                lines.push(format!("{:48}{rest}", format!("and {} more, listed above", payees.len() - shown)));
+                lines.push(format!("{:48}{rest}", format!("and {} more, {place}", payees.len() - shown)));
                 return (lines, false);
             }
             lines.extend(entry);
@@ -259,6 +270,9 @@ impl Summary<'_> {
             "payees": Vec::from_iter(body.outputs.iter().map(payee)), "total": self.to_others(&body.outputs),
             "fee": body.fee().unwrap_or_default(), "memo": memo,
         });
+        if let (Some(fields), [_]) = (value.as_object_mut(), self.draft.transactions()) {
+            fields.insert("ids".to_owned(), json!(self.ids.map(|ids| &ids.value)));
+        }
         if let (Some(entry), Some(fields)) = (transaction.entries().next(), value.as_object_mut()) {
             let group = entry.group();
             let address = self.address(&Owner::from(&group.key()));

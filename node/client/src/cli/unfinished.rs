@@ -3,25 +3,27 @@
 use super::draft_file::DraftFile;
 use super::node_args::NodeArgs;
 use super::output::{GOOD, Output, styled, table};
+use super::parts::PartObserver;
 use super::paying::id;
+use super::program::quoted;
 use super::source::WalletSource;
 use super::stop_list;
 use crate::chain::history::memo_text;
 use crate::exit::Exit;
 use crate::keys::format_time;
-use crate::payments::journal::Stage;
-use crate::payments::payer::HeldId;
-use crate::payments::payer::Unfinished;
-use crate::payments::payroll::find_list;
+use crate::payments::journal::{Record, Stage};
+use crate::payments::order::list_id;
+use crate::payments::payer::{Unfinished, pays_order, refuse_id_of_other};
+use crate::payments::payroll::{Access, ListFiles, Progress, Tally, sum};
 use crate::text::{date, printable};
-use crate::{Chain, Error, Wallet};
+use crate::{Chain, Error, Order, Wallet};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::Output as Payee;
+use timecoin_protocol::transaction::{Output as Payee, Transaction};
 
 fn total(payment: &Unfinished) -> Amount {
     Amount::checked_sum(payment.outputs.iter().map(|output| output.amount)).unwrap_or_default()
@@ -59,12 +61,41 @@ fn to_text(payments: &[Unfinished], chain: &Chain) -> String {
     }
 }
 
+fn list_json(tally: &Tally) -> Value {
+    json!({
+        "txid": null, "id": tally.id, "stage": "list", "amount": sum(tally.unpaid().map(|(_, row)| row.amount)),
+        "rows": tally.rows().len(), "paid": tally.paid_count(),
+    })
+}
+
+fn list_text(tally: &Tally) -> String {
+    let id = printable(&tally.id);
+    format!(
+        "list {id}: {} of {} rows are known to be paid; repeat its `send-many`, or run `time-cli cancel --id {}`",
+        tally.paid_count(),
+        tally.rows().len(),
+        quoted(&id)
+    )
+}
+
 /// Runs `unfinished`.
 pub async fn list(node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
     let wallet = source.open_locked(node, output).await?;
+    let mut lists = Vec::new();
+    for id in ListFiles::ids(&wallet, true).await? {
+        match Box::pin(Progress::of(ListFiles::of(&wallet, &id, Access::Read).await?, None)).await {
+            // Another payment took the id before the list had signed anything.
+            Err(Error::IdInUse(_)) => {}
+            progress => lists.extend(Some(progress?.tally).filter(|tally| tally.unpaid_count() > 0)),
+        }
+    }
     let payments = wallet.unfinished().await?;
     let chain = wallet.chain();
-    output.result(&payments.iter().map(|payment| to_json(payment, chain)).collect(), || to_text(&payments, chain));
+    let values = payments.iter().map(|payment| to_json(payment, chain)).chain(lists.iter().map(list_json));
+    output.result(&values.collect(), || {
+        let table = (lists.is_empty() || !payments.is_empty()).then(|| to_text(&payments, chain));
+        Vec::from_iter(table.into_iter().chain(lists.iter().map(list_text))).join("\n")
+    });
     if payments.iter().any(|payment| payment.stage == Stage::Proved) {
         output.note(
             "a proved payment is final. `time-cli cancel TXID --forget` takes it off this list; its id stays paid",
@@ -89,7 +120,8 @@ pub async fn move_wallet(node: &NodeArgs, source: &WalletSource, output: Output)
         let moved = format!("the wallet is on the network {genesis}\n{}", to_text(&payments, chain));
         let advice = "\nThese are not paid again. Look each up in carried.json and on the old chain; `time-cli cancel TXID \
                       --forget` frees one that was not made.";
-        moved + if payments.is_empty() { "" } else { advice }
+        let next = "\nnext: `time-cli wallet publish` tells the new network which ids are used";
+        moved + if payments.is_empty() { "" } else { advice } + next
     });
     Ok(Exit::Ok)
 }
@@ -100,9 +132,15 @@ pub struct CancelArgs {
     /// The payment, as `time-cli unfinished` lists it.
     #[arg(required_unless_present = "id")]
     txid: Option<Txid>,
-    /// The payment's id, instead of its txid. It may be one for which nothing was signed.
+    /// Close this id for good, for a fee, unless it is paid. It may be one for which nothing was signed.
     #[arg(long, value_name = "TEXT", conflicts_with = "txid", allow_hyphen_values = true, value_parser = id)]
     id: Option<String>,
+    /// Close the --id although this state directory knows no try of it.
+    #[arg(long, requires = "id", conflicts_with = "forget")]
+    force: bool,
+    /// Until `wallet publish`, accept the wallet's payments that the state directory lacks.
+    #[arg(long, conflicts_with = "forget")]
+    again: bool,
     /// Only drop the wallet's record. If anyone has the signed payment, it can still become final.
     #[arg(long)]
     forget: bool,
@@ -115,10 +153,6 @@ pub struct CancelArgs {
     /// Write the cancellation into a file for `time-cli sign` and `time-cli submit`.
     #[arg(long, value_name = "FILE", conflicts_with = "forget")]
     unsigned: Option<PathBuf>,
-}
-
-fn too_late(txid: Txid) -> Error {
-    Error::Limit(format!("too late: the payment is final as {txid}"))
 }
 
 fn unknown(name: &str) -> Error {
@@ -134,30 +168,32 @@ impl CancelArgs {
             true => self.forget(&wallet, output).await,
             false => Box::pin(self.cancel(&wallet, file, output)).await,
         };
-        // Its hint is about paying.
-        result
-            .map(|()| Exit::Ok)
-            .map_err(|error| if let Error::AlreadyPaid(paid) = error { too_late(paid) } else { error })
-    }
-
-    /// Returns the payment that the arguments name, or `None` for an id without one.
-    async fn payment(&self, wallet: &Wallet) -> Result<Option<Txid>, Error> {
-        let Some(id) = &self.id else { return Ok(self.txid) };
-        let found = wallet.unfinished().await?.into_iter().find(|payment| payment.id == self.id);
-        match (found, wallet.journal.lock().await?.payment_of_id(id).await?) {
-            (None, Some(done)) => Err(Error::AlreadyPaid(done.paid.txid)),
-            (found, _) => Ok(found.map(|payment| payment.txid)),
-        }
+        // The hints of these errors are about paying.
+        result.map(|()| Exit::Ok).map_err(|error| match error {
+            Error::AlreadyPaid(paid) => Error::Limit(format!("too late: the payment is final as {paid}")),
+            Error::NotFinal { reason, .. } => Error::Limit(format!(
+                "{reason}; the payment is not cancelled yet. Repeat this command, with another --rpc if needed"
+            )),
+            other => other,
+        })
     }
 
     async fn forget(&self, wallet: &Wallet, output: Output) -> Result<(), Error> {
-        let id = self.id.as_deref().unwrap_or_default();
-        let txid = match find_list(wallet, self.id.as_deref(), None).await? {
-            Some(mut list) => list.next().await?.and_then(|next| next.latest),
-            None => self.payment(wallet).await?,
+        let txid = match (&self.id, self.txid) {
+            (Some(id), _) => {
+                let has_id =
+                    |payment: &Unfinished| payment.id.as_deref().is_some_and(|own| own == id || list_id(own) == id);
+                let found = wallet.unfinished().await?.into_iter().find(has_id);
+                match (found, wallet.journal.peek().await?.payment_of_id(id).await?) {
+                    (Some(payment), _) => payment.txid,
+                    (None, Some(done)) if pays_order(&done.paid.body) => {
+                        return Err(Error::AlreadyPaid(done.paid.txid));
+                    }
+                    (None, _) => return Err(unknown(&format!("id {id:?}"))),
+                }
+            }
+            (None, txid) => txid.ok_or_else(|| unknown("txid"))?,
         };
-        let txid = txid.ok_or_else(|| unknown(&format!("id {id:?}")))?;
-        wallet.journal.keep_attempts(txid).await?;
         if !wallet.forget_record(txid).await? {
             return Err(unknown(&format!("txid {txid}, or a process is working on it")));
         }
@@ -168,47 +204,70 @@ impl CancelArgs {
     }
 
     async fn cancel(&self, wallet: &Wallet, file: Option<DraftFile<'_>>, output: Output) -> Result<(), Error> {
-        if let Some(list) = find_list(wallet, self.id.as_deref(), self.txid).await? {
-            let stop = async |txid| self.stop(wallet, txid).await;
-            return Box::pin(stop_list::cancel(list, file, self.fee_rate, stop, output)).await;
-        }
-        let held = match &self.id {
-            Some(id) => Some(HeldId::new(wallet, id, None).await?),
-            None => None,
+        let options = Order {
+            fee_rate: self.fee_rate,
+            wait: Duration::from_secs(self.wait),
+            again: self.again,
+            ..Order::many([])
         };
-        let txid = self.payment(wallet).await?;
-        let by = match (txid, file) {
-            (None, _) => None,
-            (Some(txid), None) => self.stop(wallet, txid).await?,
-            (Some(txid), Some(file)) => {
+        let is_named = |record: &Record| match self.txid {
+            Some(txid) => record.has(txid),
+            None => record.facts.id == self.id,
+        };
+        let record = wallet.journal.peek().await?.take(is_named);
+        let txid = self.txid.or(record.as_ref().and_then(Record::latest).map(Transaction::txid));
+        let id = self.id.clone().or(record.and_then(|record| record.facts.id));
+        for id in id.iter().flat_map(|id| [id.as_str(), list_id(id)]) {
+            if ListFiles::of(wallet, id, Access::Read).await?.exist().await? {
+                match Box::pin(Progress::of(ListFiles::of(wallet, id, Access::Write).await?, None)).await {
+                    // Another payment took the id before the list had signed anything.
+                    Err(Error::IdInUse(_)) => {}
+                    progress => return Box::pin(stop_list::cancel(progress?, file, &options, output)).await,
+                }
+            }
+        }
+        let (fact, by) = match (&self.id, self.txid, file) {
+            (Some(id), _, file) => {
+                let Some(by) = Box::pin(self.cancel_id(wallet, id, &options, file, output)).await? else {
+                    return Ok(());
+                };
+                (format!("the id {id:?} can never be paid, since {by} has closed it"), Some(by))
+            }
+            (None, Some(txid), Some(file)) => {
                 return file.export(wallet, &wallet.draft_cancellation(txid, self.fee_rate).await?, output).await;
             }
+            (None, Some(txid), None) => {
+                let by = wallet.cancel(txid, self.fee_rate, options.wait).await?;
+                let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
+                (format!("{txid} can never be final, since {cause} spent its coins"), by)
+            }
+            (None, None, _) => return Err(unknown("txid")),
         };
-        if let Some(held) = held {
-            held.ensure_unpaid(false, &|text| output.warn(text)).await?;
-        }
+        wallet.journal.flush().await;
         output.result(&json!({"txid": txid, "status": "cancelled", "by": by}), || {
-            let cause = by.map_or_else(|| "other payments have".to_owned(), |by| format!("{by} has"));
-            let fact = txid.map_or_else(
-                || "no payment of this id is final or under way".to_owned(),
-                |txid| format!("{txid} can never be final, since {cause} spent its coins"),
-            );
             format!("{}: {fact}", styled(GOOD, "cancelled"))
         });
-        if self.id.is_some() {
-            output.detail("the id is free, so a later try would pay it");
-        }
         Ok(())
     }
 
-    /// Spends the coins of a payment, and returns the transaction that rules it out.
-    async fn stop(&self, wallet: &Wallet, txid: Txid) -> Result<Option<Txid>, Error> {
-        wallet.cancel(txid, self.fee_rate, Duration::from_secs(self.wait)).await.map_err(|error| match error {
-            Error::NotFinal { reason, .. } => Error::Limit(format!(
-                "{reason}; {txid} is not cancelled yet. Repeat this command, with another --rpc if needed, or give the \
-                 payment up with --forget"
-            )),
-            other => other,
-        })
+    /// Returns the final cancellation of an id, or `None` after writing one into `file`.
+    async fn cancel_id(
+        &self,
+        wallet: &Wallet,
+        id: &str,
+        options: &Order,
+        file: Option<DraftFile<'_>>,
+        output: Output,
+    ) -> Result<Option<Txid>, Error> {
+        refuse_id_of_other(wallet, id, |_| true, &|text| output.warn(text)).await?;
+        if let Some(by) = wallet.ensure_may_cancel(id, self.force).await? {
+            return Ok(Some(by));
+        }
+        let mut observer = PartObserver::new(output);
+        let Some(file) = file else { return Ok(Some(wallet.cancel_id(id, options, &mut observer).await?.txid)) };
+        match wallet.draft(&Order::cancellation(id, options), &mut observer).await {
+            Err(Error::Cancelled(by)) => Ok(Some(by)),
+            draft => file.export(wallet, &draft?, output).await.map(|()| None),
+        }
     }
 }

@@ -40,6 +40,9 @@ pub struct CreateArgs {
     /// required on mainnets].
     #[arg(long, value_name = "URL", value_parser = read_page_url)]
     page: Option<String>,
+    /// Until `wallet publish`, accept the wallet's payments that the state directory lacks.
+    #[arg(long)]
+    again: bool,
     /// Show a QR code as well.
     #[arg(long)]
     qr: bool,
@@ -81,12 +84,18 @@ impl CreateArgs {
             return Err(crate::keys::BuildError::Dust(self.amount).into());
         }
         let gross = self.amount.checked_add(Voucher::FEE).ok_or(AmountError::TooLarge)?;
-        let order = Order::new(voucher.owner(), gross).with_memo("voucher").with_id(self.id());
+        let order =
+            Order { again: self.again, ..Order::new(voucher.owner(), gross) }.with_memo("voucher").with_id(self.id());
         refuse_id_of_other(wallet, &self.id(), |_| false, &|text| output.warn(text)).await?;
-        let (txid, is_earlier) = match wallet.pay(&order).await {
+        let mut result = wallet.pay(&order).await;
+        // No other order pays this address, so an equal payment is this voucher's.
+        if let Err(Error::PaidByCopy(txid)) = result
+            && wallet.adopt(&order, txid).await.is_ok()
+        {
+            result = wallet.pay(&order).await;
+        }
+        let (txid, is_earlier) = match result {
             Ok(paid) => (paid.txid, paid.earlier),
-            // No other order pays this address.
-            Err(Error::PaidByCopy(txid)) => (txid, true),
             Err(Error::IdInUse(_)) => {
                 return Err(Error::input("a voucher of this name has another amount, or is of an inherited wallet"));
             }

@@ -114,6 +114,8 @@ impl Plan<'_> {
         let target = Target {
             outputs: std::slice::from_ref(&output),
             memo,
+            ids: &[],
+            needs_change: false,
             more_signers,
             entry_slots: 0,
             fee_rate: self.fees.rate,

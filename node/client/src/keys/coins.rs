@@ -96,6 +96,10 @@ pub struct Target<'a> {
     pub outputs: &'a [Output],
     /// The memo.
     pub memo: &'a [u8],
+    /// Id coins that the transaction spends besides its money.
+    pub ids: &'a [OutPoint],
+    /// Whether the transaction must have change.
+    pub needs_change: bool,
     /// Number of signers besides the coins' owners, such as a bond's validator.
     pub more_signers: usize,
     /// Number of signature slots beyond one for each signer, which a group's entry takes.
@@ -104,6 +108,18 @@ pub struct Target<'a> {
     pub fee_rate: u64,
     /// The limits and prices in force.
     pub limits: Limits,
+}
+
+impl Target<'_> {
+    /// Returns the number of inputs that are left for money.
+    const fn coins_max(&self) -> usize {
+        self.limits.inputs_max.saturating_sub(self.ids.len())
+    }
+}
+
+/// Returns the inputs of a transaction. Money comes first, since the first coin ties a payment's attempts together.
+pub(crate) fn inputs(money: impl Iterator<Item = Input>, ids: &[OutPoint]) -> Vec<Input> {
+    money.chain(ids.iter().map(|id| Input { outpoint: *id, amount: Amount::ZERO })).collect()
 }
 
 /// Chooses coins for `target`.
@@ -129,10 +145,10 @@ pub(crate) fn choose_all(
     target: Target<'_>,
 ) -> Result<Selection, SelectionError> {
     let mut coins = largest_after(first, others);
-    coins.truncate(target.limits.inputs_max);
+    coins.truncate(target.coins_max());
     while size(&coins, target, false) > target.limits.transaction_bytes_max && coins.pop().is_some() {}
     let bytes = size(&coins, target, false);
-    let fee = target.limits.fee_at(target.fee_rate, bytes, 0);
+    let fee = target.limits.fee_at(target.fee_rate, bytes, (1 + target.ids.len()).saturating_sub(coins.len().max(1)));
     let available = Amount::checked_sum(coins.iter().map(Coin::value)).ok_or(SelectionError::Overflow)?;
     let needed = fee.checked_add(Amount(target.limits.dust_units)).ok_or(SelectionError::Overflow)?;
     if available < needed {
@@ -160,9 +176,9 @@ pub(crate) fn choose_with(
     let mut needed = pay;
     for count in 2..=sorted.len() {
         let Some(biggest) = sorted.get(..count) else { break };
-        let bytes = size(biggest, target, false);
-        let fee = target.limits.fee_at(target.fee_rate, bytes, new_outputs(biggest, target, false));
-        if count > target.limits.inputs_max || bytes > target.limits.transaction_bytes_max {
+        let bytes = size(biggest, target, target.needs_change);
+        let fee = least_cost(biggest, target);
+        if count > target.coins_max() || bytes > target.limits.transaction_bytes_max {
             return Err(too_many(&sorted, count, fee, available, needed));
         }
         needed = pay.checked_add(fee).ok_or(SelectionError::Overflow)?;
@@ -170,11 +186,17 @@ pub(crate) fn choose_with(
             return Ok(selection);
         }
     }
-    let least =
-        target.limits.fee_at(target.fee_rate, size(&sorted, target, false), new_outputs(&sorted, target, false));
+    let least = least_cost(&sorted, target);
     let needed = pay.checked_add(least).ok_or(SelectionError::Overflow)?;
     // The coins are insufficient, or the change output does not fit.
     Err(too_many(&sorted, sorted.len(), least, available, needed))
+}
+
+/// Returns the least that these coins must hold beyond the payees' amounts.
+fn least_cost(coins: &[Coin], target: Target<'_>) -> Amount {
+    let change = target.needs_change;
+    let fee = target.limits.fee_at(target.fee_rate, size(coins, target, change), new_outputs(coins, target, change));
+    Amount(fee.units().saturating_add(if change { target.limits.dust_units } else { 0 }))
 }
 
 fn too_many(sorted: &[Coin], count: usize, fee: Amount, available: Amount, needed: Amount) -> SelectionError {
@@ -201,13 +223,13 @@ fn settle(coins: &[Coin], target: Target<'_>, pay: Amount) -> Option<Selection> 
     }
     let bytes = size(coins, target, false);
     let least = target.limits.fee_at(target.fee_rate, bytes, new_outputs(coins, target, false));
-    let enough = rest >= least && bytes <= target.limits.transaction_bytes_max;
+    let enough = !target.needs_change && rest >= least && bytes <= target.limits.transaction_bytes_max;
     enough.then(|| Selection { coins: coins.to_vec(), change: None, fee: rest, bytes })
 }
 
-/// Returns how many outputs a payment with these coins has beyond the number of inputs (L-5).
+/// Returns the number of entries by which a payment with these coins grows the ledger (L-5).
 fn new_outputs(coins: &[Coin], target: Target<'_>, change: bool) -> usize {
-    (target.outputs.len() + usize::from(change)).saturating_sub(coins.len())
+    (target.outputs.len() + target.ids.len() + usize::from(change)).saturating_sub(coins.len())
 }
 
 /// Returns the size of the signed transaction, assuming the longest encoding for the change amount.
@@ -216,8 +238,9 @@ fn size(coins: &[Coin], target: Target<'_>, change: bool) -> usize {
     if change {
         outputs.push(Output { amount: Amount(u64::MAX), lock: Lock::Address(Owner([0; 20])) });
     }
-    let inputs = coins.iter().map(Coin::input).collect();
+    let inputs = inputs(coins.iter().map(Coin::input), target.ids);
     let mut owners: Vec<_> = coins.iter().map(|coin| coin.owner).collect();
+    owners.extend(target.ids.first().and_then(OutPoint::id_output).map(|id| *id.lock.owner()));
     owners.sort_unstable();
     owners.dedup();
     let body = TransactionBody { inputs, outputs, memo: target.memo.to_vec(), signers: Vec::new() };
@@ -245,6 +268,8 @@ mod tests {
             Target {
                 outputs: &outputs,
                 memo: b"",
+                ids: &[],
+                needs_change: false,
                 more_signers: 0,
                 entry_slots: 0,
                 fee_rate,
@@ -291,7 +316,16 @@ mod tests {
         let mut limits = *RuleSet::FIRST.limits();
         (limits.priced_bytes_min, limits.priced_bytes_per_new_output) = (2_000, 30_000);
         let outputs = [Output { amount: Amount(50_000), lock: Lock::Address(Owner([1; 20])) }];
-        let target = Target { outputs: &outputs, memo: b"", more_signers: 0, entry_slots: 0, fee_rate: 2, limits };
+        let target = Target {
+            outputs: &outputs,
+            memo: b"",
+            ids: &[],
+            needs_change: false,
+            more_signers: 0,
+            entry_slots: 0,
+            fee_rate: 2,
+            limits,
+        };
         assert_eq!(choose(&[coin(0, 900_000, 1)], target).unwrap().fee, Amount(64_000));
     }
 

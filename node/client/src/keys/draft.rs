@@ -2,7 +2,7 @@
 //! knows the coins and machines that hold keys.
 //!
 //! Whoever wrote the file may lie. Signatures cover the transactions and the genesis hash, and that hash covers the
-//! network's description, which the file carries. Nothing else in it can be checked.
+//! network's description, which the file carries. The names of its id coins can be checked too, and nothing else.
 
 use super::build::BuildError;
 use super::sign::fee_limit_of_all;
@@ -47,7 +47,7 @@ pub struct Draft {
 }
 
 /// Statements of the drafting wallet. No signature covers them, and earlier releases drop them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Remarks {
     /// The file of the drafting wallet, unless it is the default one.
     pub(crate) keystore: Option<String>,
@@ -55,6 +55,14 @@ pub(crate) struct Remarks {
     pub(crate) deadline_ms: Option<u64>,
     /// The request, if it is for one order.
     pub(crate) request: Option<OneOrder>,
+    /// The id that the file pays or cancels.
+    pub(crate) id: Option<String>,
+    /// Whether that is the id of a list.
+    #[serde(default)]
+    pub(crate) is_list: bool,
+    /// For each transaction, the names of its id coins. A holder of the [`IdKey`](super::IdKey) can check them.
+    #[serde(default)]
+    pub(crate) coins: Vec<Vec<String>>,
 }
 
 /// The facts about a request that show whether others have paid it while the draft was away.

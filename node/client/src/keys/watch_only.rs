@@ -1,9 +1,9 @@
-//! A wallet's public keys, without any secret.
+//! A wallet's public keys, without any secret that can spend.
 //!
 //! Derivation is hardened, and a transaction names its signers, so the file lists each key.
 
 use crate::Error;
-use crate::keys::ADDRESSES_MAX;
+use crate::keys::{ADDRESSES_MAX, IdKey};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -27,6 +27,9 @@ pub(crate) struct WatchOnly {
     pub(crate) addresses: usize,
     /// The wallet's first keys, in order.
     pub(crate) keys: Vec<PublicKey>,
+    /// The wallet's [`IdKey`]. Files of versions up to 0.7.0 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    id_key: Option<String>,
     /// Number of members that must sign, if the only key is a group's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     need: Option<usize>,
@@ -37,8 +40,14 @@ pub(crate) struct WatchOnly {
 impl WatchOnly {
     /// Returns the file for these keys, of which the first `addresses` are in use.
     #[must_use]
-    pub(crate) const fn new(network: NetworkKind, keys: Vec<PublicKey>, addresses: usize) -> Self {
-        Self { watch_only: VERSION, network, addresses, keys, need: None, members: Vec::new() }
+    pub(crate) fn new(network: NetworkKind, keys: Vec<PublicKey>, addresses: usize, id_key: Option<IdKey>) -> Self {
+        let id_key = id_key.map(|key| key.to_string());
+        Self { watch_only: VERSION, network, addresses, keys, id_key, need: None, members: Vec::new() }
+    }
+
+    /// Returns the key of the wallet's ids. A file without one may be of a phrase or of a device, so none is assumed.
+    pub(crate) fn id_key(&self) -> Option<IdKey> {
+        if self.group().is_some() { Some(IdKey::PUBLIC) } else { self.id_key.as_ref()?.parse().ok() }
     }
 
     #[cfg(not(target_family = "wasm"))]
@@ -47,7 +56,7 @@ impl WatchOnly {
             watch_only: VERSION_GROUP,
             need: Some(group.threshold().need),
             members: group.members().to_vec(),
-            ..Self::new(network, vec![group.key()], 1)
+            ..Self::new(network, vec![group.key()], 1, None)
         }
     }
 
@@ -95,5 +104,6 @@ mod tests {
     fn a_stored_watch_only_wallet_is_read() {
         let wallet: WatchOnly = include_str!("../../tests/data/watch-only.json").parse().unwrap();
         assert_eq!((wallet.network, wallet.addresses, wallet.keys.len()), (NetworkKind::Devnet, 1, 3));
+        assert_eq!(wallet.id_key(), None);
     }
 }

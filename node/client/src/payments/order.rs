@@ -1,9 +1,10 @@
 //! Orders: the payees, memo and limits of a payment, before any coin is chosen.
 
+use crate::chain::sending::{CANCEL_MEMO, is_cancellation};
 use crate::codec::digest;
 use crate::keys::{OneOrder, Payment};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Error, Invoice, Remedy};
+use crate::{Error, Invoice, Paid, Remedy};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -14,8 +15,12 @@ use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 
 /// Maximum length of an id, in bytes.
 const ID_BYTES_MAX: usize = 200;
+/// The rule for ids. The names that the wallet makes up for coins have a line break, so no id can equal one.
+pub(crate) const ID_FORM: &str = "an id has 1 to 200 bytes, and no control characters";
 /// Start of the memo of a refund, before the refunded txid.
 const REFUND_PREFIX: &str = "refund ";
+/// The text between a list's id and the number of a part, in the ids that versions up to 0.7.0 gave its parts.
+pub(crate) const PART: &str = " [list part ";
 /// Default of [`Order::wait`].
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -32,8 +37,11 @@ pub struct Order {
     pub(crate) since_ms: u64,
     /// The date after which no attempt is signed.
     pub(crate) deadline_ms: u64,
-    /// The caller's name for the payment, of up to 200 bytes. It stays on this machine. Within a
-    /// state directory, an id pays once, for ever. It adds a random amount below 8,192 units to the fee.
+    /// The names of the id coins to spend, if the order is one transaction of a list or of a publication.
+    pub(crate) part: Option<Vec<String>>,
+    /// The caller's name for the payment, of up to 200 bytes. An id pays once, for ever. From rule set 5 on, the payment
+    /// spends a coin that is derived from it, so that this holds for all copies of the wallet. That costs as much as an
+    /// output.
     pub id: Option<String>,
     /// A public note of at most 80 bytes, or 256 from rule set 2 on.
     pub memo: Vec<u8>,
@@ -43,7 +51,8 @@ pub struct Order {
     pub max_fee: Option<Amount>,
     /// Longest wait for finality, a minute by default. Zero does not wait.
     pub wait: Duration,
-    /// Pay even if this order was paid before. Within a state directory, an id still pays only once.
+    /// Pay even if an equal order was paid before, and accept the wallet's payments that the state directory lacks. An id
+    /// that is known to be used still pays nothing.
     pub again: bool,
     /// Pay only what earlier payments of this request or refund have left.
     pub rest: bool,
@@ -63,6 +72,10 @@ pub(crate) enum Kind {
     Once,
     /// Paid once for this memo, whatever the amount.
     Refund,
+    /// Some rows of a list with an id.
+    Part,
+    /// Pays nobody, and only spends ids: a cancellation or a publication.
+    Closing,
 }
 
 impl Order {
@@ -83,6 +96,7 @@ impl Order {
             due: None,
             since_ms: 0,
             deadline_ms: u64::MAX,
+            part: None,
             id: None,
             memo: Vec::new(),
             fee_rate: None,
@@ -142,6 +156,11 @@ impl Order {
         Self { kind: Kind::Refund, due: Some(received), since_ms, ..order }
     }
 
+    /// Cancels an id, with the fees and the waiting time of `options`.
+    pub(crate) fn cancellation(id: &str, options: &Self) -> Self {
+        Self { outputs: Vec::new(), kind: Kind::Closing, ..options.clone() }.with_id(id).with_memo(CANCEL_MEMO)
+    }
+
     /// Sets the [`id`](Self::id).
     #[must_use]
     pub fn with_id(self, id: impl Into<String>) -> Self {
@@ -156,9 +175,8 @@ impl Order {
 
     /// Refuses an order that contradicts itself.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        let is_id = |id: &String| (1..=ID_BYTES_MAX).contains(&id.len()) && !id.contains(char::is_control);
         let problem = match () {
-            () if !self.id.as_ref().is_none_or(is_id) => "an id has 1 to 200 bytes, and no control characters",
+            () if !self.id.as_deref().is_none_or(is_id) => ID_FORM,
             () if self.rest && self.again => "the rest cannot be paid again",
             () if self.rest && (self.due.is_none() || self.memo.is_empty()) => {
                 "only a refund, or a request with an amount and a reference, has a rest"
@@ -166,6 +184,11 @@ impl Order {
             () => return Ok(()),
         };
         Err(Error::input(problem))
+    }
+
+    /// Returns the names of the coins that the order spends from rule set 5 on.
+    pub(crate) fn names(&self) -> &[String] {
+        self.part.as_deref().unwrap_or(self.id.as_slice())
     }
 
     pub(crate) const fn is_once(&self) -> bool {
@@ -194,6 +217,7 @@ impl Order {
     pub(crate) fn key(&self) -> String {
         match self.kind {
             Kind::Merge => digest(&"merge"),
+            Kind::Closing => closing_key(),
             _ if self.rest => digest(&("rest", self.topic())),
             Kind::Refund if is_removed(Safeguard::RefundAmount) => self.released_key(),
             _ if is_removed(Safeguard::SortedPayees) => digest(&(&self.outputs, &self.memo)),
@@ -212,14 +236,60 @@ impl Order {
         match self.kind {
             Kind::Once | Kind::Refund => Some(self.released_key()),
             Kind::List => Some(format!("list-{}", self.key())),
-            Kind::Plain | Kind::Everything | Kind::Merge => None,
+            Kind::Plain | Kind::Everything | Kind::Merge | Kind::Part | Kind::Closing => None,
         }
     }
 
-    /// Returns whether a transaction has this order's memo and outputs, and at most one more.
-    pub(crate) fn is_paid_by(&self, body: &TransactionBody) -> bool {
-        let without_change = body.outputs.split_last().map_or(&[][..], |(_, others)| others);
-        body.memo == self.memo && [&body.outputs, without_change].iter().any(|paid| sums(paid) == sums(&self.outputs))
+    /// Returns whether a transaction does what this order asks for.
+    pub(crate) fn fits(&self, body: &TransactionBody) -> bool {
+        let has_payee = || body.outputs.first().map(|paid| paid.lock) == self.outputs.first().map(|due| due.lock);
+        body.memo == self.memo
+            && match self.kind {
+                Kind::Everything | Kind::Merge => body.outputs.len() == 1 && has_payee(),
+                _ if self.rest => has_payee(),
+                _ => [&body.outputs, without_change(body)].iter().any(|paid| sums(paid) == sums(&self.outputs)),
+            }
+    }
+
+    /// Fails unless the transaction that has used the order's id is its result. A list judges its parts itself.
+    pub(crate) fn judge(&self, used_by: &Paid) -> Result<(), Error> {
+        match &self.id {
+            Some(id) if self.part.is_none() && !self.fits(&used_by.body) => Err(match self.kind {
+                Kind::Closing => Error::AlreadyPaid(used_by.txid),
+                _ if is_cancellation(&used_by.body) => Error::Cancelled(used_by.txid),
+                _ => Error::IdInUse(id.clone()),
+            }),
+            _ => Ok(()),
+        }
+    }
+}
+
+pub(crate) fn is_id(id: &str) -> bool {
+    (1..=ID_BYTES_MAX).contains(&id.len()) && !id.contains(char::is_control)
+}
+
+/// Returns the [key](Order::key) of all orders that pay nobody.
+pub(crate) fn closing_key() -> String {
+    digest(&"closing")
+}
+
+/// Returns the outputs of a transaction of the wallet, without the last if that returns to a payer.
+pub(crate) fn without_change(body: &TransactionBody) -> &[Output] {
+    let is_signer = |owner: &Owner| body.signers.iter().any(|key| Owner::from(key) == *owner);
+    match body.outputs.split_last() {
+        Some((Output { lock: Lock::Address(last), .. }, others)) if is_signer(last) => others,
+        _ => &body.outputs,
+    }
+}
+
+/// Returns the id of the list to which the id of a [`PART`] belongs. Any other id is returned as it is.
+pub(crate) fn list_id(id: &str) -> &str {
+    let is_number = |text: &str| text.parse::<usize>().is_ok();
+    let is_count =
+        |text: &str| text.split_once(" of ").is_some_and(|(part, parts)| is_number(part) && is_number(parts));
+    match id.strip_suffix(']').and_then(|rest| rest.rsplit_once(PART)) {
+        Some((list, count)) if is_count(count) => list,
+        _ => id,
     }
 }
 
@@ -231,16 +301,6 @@ pub(crate) fn refunded_by(memo: &[u8]) -> Option<Txid> {
 /// Returns the [key](Order::key) of an order with these outputs and this memo.
 pub(crate) fn key_of(outputs: &[Output], memo: &[u8]) -> String {
     digest(&(sums(outputs), memo.to_vec()))
-}
-
-/// Returns the [keys](Order::key) of the orders that a transaction may have paid.
-pub(crate) fn keys_paid_by(body: &TransactionBody) -> [String; 2] {
-    let key = |outputs: &[Output]| key_of(outputs, &body.memo);
-    let other = match body.outputs.as_slice() {
-        [only] => key(&Order::everything(*only.lock.owner()).outputs),
-        [without_change @ .., _] | without_change @ [] => key(without_change),
-    };
-    [key(&body.outputs), other]
 }
 
 /// Returns one output per lock with the sum of its amounts, in a fixed order.
@@ -258,6 +318,13 @@ fn sums(outputs: &[Output]) -> Vec<Output> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_id_of_an_old_part_names_its_list() {
+        let ids =
+            ["wages [list part 2 of 40]", "wages", "wages (part 1 of 2)", "a [list part 1 of 2] [list part 2 of 3]"];
+        assert_eq!(ids.map(list_id), ["wages", "wages", "wages (part 1 of 2)", "a [list part 1 of 2]"]);
+    }
 
     /// Stored keys depend on this order.
     #[test]

@@ -32,7 +32,6 @@ pub(crate) struct ChainInfo {
 /// A part of [`timecoin_api::Rules`].
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub(crate) struct Rules {
-    #[cfg(not(target_family = "wasm"))]
     pub(crate) set: u32,
     pub(crate) transaction_bytes_max: usize,
     pub(crate) inputs_max: usize,

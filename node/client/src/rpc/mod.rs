@@ -8,7 +8,7 @@
 //! | `failure`, `refusal` | errors, and the kinds of refusals that callers tell apart |
 //! | `answers` | the fields that are read |
 //! | `client/` | the transport: failover, rate limits, batches, and repeats for nodes that lag |
-//! | `blocks`, `transactions`, `sending`, `money`, `history`, `validators` | the calls |
+//! | `blocks`, `transactions`, `sending`, `money`, `history`, `ids`, `validators` | the calls |
 //! | `unproven` | calls that other crates make too, to read coins and to wait without a proof |
 //!
 //! # Invariants
@@ -22,6 +22,7 @@ mod blocks;
 mod client;
 mod failure;
 mod history;
+mod ids;
 mod money;
 mod refusal;
 mod sending;

@@ -36,6 +36,8 @@ pub(crate) enum Refusal {
     MissingInput,
     /// A final transaction that is in no block yet has spent a coin of the payment.
     SpentByFinal,
+    /// An id coin of the payment is spent (L-14).
+    IdUsed,
     /// The payment did not become final within the wait. A node whose disk hangs has not even admitted it by then.
     Timeout {
         is_admitted: bool,
@@ -56,6 +58,7 @@ impl Refusal {
             | "committed" => Self::Temporary,
             "missing-input" => Self::MissingInput,
             "spent-by-final" => Self::SpentByFinal,
+            "id-used" => Self::IdUsed,
             "timeout" => Self::Timeout { is_admitted: data.get("status").is_none_or(|status| status != "unknown") },
             _ => Self::Other,
         }

@@ -133,18 +133,8 @@ fn a_seed_always_runs_the_same_way() {
 #[test]
 fn the_core_does_no_io() {
     fn check(path: &std::path::Path) {
-        let outside = [
-            "cli",
-            "platform",
-            "system",
-            "sim",
-            "files.rs",
-            "tries.rs",
-            "keyfile.rs",
-            "keystore.rs",
-            "private_file.rs",
-            "main.rs",
-        ];
+        let outside =
+            ["cli", "platform", "system", "sim", "files.rs", "keyfile.rs", "keystore.rs", "private_file.rs", "main.rs"];
         if outside.iter().any(|name| path.ends_with(name)) {
         } else if path.is_dir() {
             path.read_dir().unwrap().for_each(|entry| check(&entry.unwrap().path()));

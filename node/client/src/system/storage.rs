@@ -6,7 +6,7 @@ use crate::Error;
 use crate::host::{Claim, Task};
 use crate::keys::{PrivateFileError, directory_of, replace_private};
 use crate::platform::{claim, create_private_directory, sync_directory};
-use crate::text::{decode, read_bytes};
+use crate::text::{decode, read_bytes_within};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,6 +16,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak, mpsc};
 use tokio::sync::oneshot;
 use zeroize::Zeroizing;
+
+/// Size of the largest file, in bytes. That holds the rows of the longest list.
+const FILE_BYTES_MAX: usize = 256 << 20;
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -61,10 +64,10 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 /// Reads a file. SMB mounts serve a locked file only through the descriptor that holds the lock.
 fn read_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
-    read_bytes(File::open(path)?).or_else(|error| {
+    read_bytes_within(File::open(path)?, FILE_BYTES_MAX).or_else(|error| {
         let locked = CLAIMS.with_borrow(|claims| claims.get(path)?.upgrade()).ok_or(error)?;
         (&locked.file).rewind()?;
-        read_bytes(&locked.file)
+        read_bytes_within(&locked.file, FILE_BYTES_MAX)
     })
 }
 

@@ -5,42 +5,45 @@
 //! | name | content |
 //! |---|---|
 //! | `open/KEY-RANDOM.record` | a [`Record`]. The paying process claims it, which reserves its coins |
-//! | `done/TXID` | empty for a final transaction, `submitted` for one without a record, `forgotten` for one that was given up, or the txid of the attempt that won |
-//! | `done/id-HASH` | the payment of an id |
-//! | `done/id-HASH.forgotten/TXID` | an attempt of an id that the command line has forgotten |
+//! | `done/TXID` | empty for a final transaction, `submitted` for one without a record, `accepted` for one that pays no unknown id, `forgotten` for one that was given up, or the txid of the attempt that won |
+//! | `done/id-HASH` | the payment or the cancellation of an id, or the first transaction of a list |
+//! | `done/id-HASH.parts/TXID` | the same, for each transaction of a list |
+//! | `done/id-HASH.forgotten/TXID` | an attempt without the id's coin that was forgotten |
+//! | `done/id-HASH.tried` | empty. A command has tried the id, and may have signed nothing |
+//! | `done/memo-HASH` | the ids that have paid with a memo, one in each line |
+//! | `done/named-rows/OWNER` | the first address of a wallet that has paid rows with ids of their own |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
 //! | `done/TOPIC.refunds/TXID-UNITS` | empty, for each refund of a payment |
-//! | `copies.json` | the progress of the search for payments by copies of the wallet |
-//! | `lists/` | lists that need several transactions; `payroll` describes them |
+//! | `accounted.json` | the progress of the check for [old ids](super::payer) |
+//! | `published` | the networks and wallets of `named-rows` whose ids are on this chain. If it exists, so are all others |
+//! | `lists/` | lists with an id; `payroll` describes them |
 //! | `moved` | empty. If it exists, the wallet's directories of other networks count too |
 //! | `lock` | claimed while records are read, and coins are chosen |
 //!
 //! A payment's entries in `done/` are written before its record leaves `open/`.
 
-#[cfg(not(target_family = "wasm"))]
 mod ids;
 mod record;
 #[cfg(not(target_family = "wasm"))]
 mod succession;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use ids::{BORROWED, READS_AT_ONCE};
 pub(crate) use record::Record;
 pub(crate) use record::Stage;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use succession::may_have_used;
 
-use crate::codec::{digest, from_hex};
+use crate::chain::sending::is_cancellation;
 use crate::error::PAID_CONTENT;
 use crate::host::{CLAIM_INTERVAL, Claim, Host, Stopwatch};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Client, Error, Paid, Remedy};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::transaction::Transaction;
 
@@ -48,6 +51,7 @@ use timecoin_protocol::transaction::Transaction;
 const RECORD: &str = ".record";
 const MOVED: &str = "moved";
 const SUBMITTED: &str = "submitted";
+const ACCEPTED: &str = "accepted";
 const FORGOTTEN: &str = "forgotten";
 
 /// The journal of one wallet on one network.
@@ -72,28 +76,6 @@ pub(crate) struct Open<'a> {
     _locks: Vec<Box<dyn Claim>>,
 }
 
-/// The file of a paid id.
-#[derive(Serialize, Deserialize)]
-struct PaidId {
-    id: String,
-    key: String,
-    /// The transaction's body, in hexadecimal.
-    body: String,
-    proof: record::Proof,
-}
-
-/// An id's payment.
-pub(crate) struct IdPayment {
-    /// The key of its order.
-    pub(crate) key: String,
-    pub(crate) paid: Paid,
-    pub(crate) is_foreign: bool,
-}
-
-fn id_name(id: &str) -> String {
-    format!("id-{}", digest(&id))
-}
-
 impl Journal {
     pub(crate) const fn new(client: Client, state: PathBuf, genesis: GenesisHash, home: Owner) -> Self {
         Self { client, state, others: Vec::new(), genesis, home }
@@ -113,10 +95,6 @@ impl Journal {
 
     fn done(&self, name: impl AsRef<str>) -> PathBuf {
         self.directory().join("done").join(name.as_ref())
-    }
-
-    pub(crate) fn copies_file(&self) -> PathBuf {
-        self.directory().join("copies.json")
     }
 
     /// Makes the wallet's payments on other networks count on this one.
@@ -226,26 +204,27 @@ impl Journal {
             return Ok(());
         }
         let Some(proven) = paid.proven else { return Ok(()) };
-        let record::Facts { id, key, topic, is_refund, .. } = record.facts.clone();
+        let record::Facts { id, key, topic, is_refund, is_part, .. } = record.facts.clone();
         let mut files = vec![(paid.txid.to_string(), String::new())];
         // Their signed files may still be submitted.
         let others = record.live().iter().map(Transaction::txid).filter(|txid| *txid != paid.txid);
         files.extend(others.map(|txid| (txid.to_string(), paid.txid.to_string())));
-        if let Some(topic) = topic {
+        if let Some(topic) = topic
+            && !(id.is_some() && is_cancellation(&paid.body))
+        {
             let units = paid.body.outputs.first().map_or(0, |output| output.amount.units());
             if is_refund {
                 files.push((format!("{topic}.refunds/{}-{units}", paid.txid), String::new()));
             }
             files.push((topic, paid.txid.to_string()));
         }
+        for (name, text) in files {
+            self.host().write(self.done(name), text).await?;
+        }
         if let Some(id) = id
             && !is_removed(Safeguard::LastingId)
         {
-            let body = hex::encode(encode(&paid.body));
-            files.push((id_name(&id), json!(PaidId { id, key, body, proof: proven.into() }).to_string()));
-        }
-        for (name, text) in files {
-            self.host().write(self.done(name), text).await?;
+            self.close_id(&id, &key, paid, is_part).await?;
         }
         record.facts.stage = Stage::Proved;
         record.facts.proof = Some(proven.into());
@@ -255,10 +234,27 @@ impl Journal {
     /// Notes that a transaction is final, so that no later payment takes its receipt for its own.
     pub(crate) async fn mark_final(&self, txid: Txid) -> Result<(), Error> {
         let file = self.done(txid.to_string());
-        if self.host().read(file.clone()).await?.is_some_and(|text| text.is_empty()) {
+        if self.host().read(file.clone()).await?.is_some_and(|text| text.is_empty() || text == ACCEPTED) {
             return Ok(());
         }
         self.host().write(file, SUBMITTED.to_owned()).await
+    }
+
+    /// Notes that a transaction without a record pays no id that the journal lacks.
+    pub(crate) async fn accept(&self, txid: Txid) -> Result<(), Error> {
+        self.host().write(self.done(txid.to_string()), ACCEPTED.to_owned()).await
+    }
+
+    /// Notes that a final transaction without a record belongs to an order of this journal.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn claim_transaction(&self, txid: Txid) -> Result<(), Error> {
+        self.host().write(self.done(txid.to_string()), String::new()).await
+    }
+
+    /// Notes the transaction that last paid a topic.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) async fn note_topic(&self, topic: &str, txid: Txid) -> Result<(), Error> {
+        self.host().write(self.done(topic), txid.to_string()).await
     }
 
     /// Removes a record. The removal takes effect even if the future is dropped.
@@ -269,6 +265,7 @@ impl Journal {
     /// Removes a record although an attempt may still become final.
     pub(crate) async fn forget(&self, record: Record) -> Result<(), Error> {
         if record.facts.proof.is_none() {
+            self.keep_attempts(&record).await?;
             for attempt in record.live() {
                 self.host().write(self.done(attempt.txid().to_string()), FORGOTTEN.to_owned()).await?;
             }
@@ -304,6 +301,8 @@ pub(crate) enum Known {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Author {
     Journal,
+    /// A copy of the wallet, or a signed file. The journal [accepts](Journal::accept) it.
+    Accepted,
     /// An order of this journal, which was given up.
     Forgotten,
     Unknown,
@@ -316,6 +315,7 @@ impl Open<'_> {
         }
         Ok(match self.read(&txid.to_string()).await?.as_ref().map(|(_, text, _)| text.as_str()) {
             None | Some(SUBMITTED) => Author::Unknown,
+            Some(ACCEPTED) => Author::Accepted,
             Some(FORGOTTEN) => Author::Forgotten,
             Some(_) => Author::Journal,
         })
@@ -325,6 +325,11 @@ impl Open<'_> {
     pub(crate) async fn are_attempts(&self, loser: Txid, winner: Txid) -> Result<bool, Error> {
         let is_open = self.records.iter().any(|record| record.has(loser) && record.has(winner));
         Ok(is_open || self.read(&loser.to_string()).await?.is_some_and(|(_, text, _)| text == winner.to_string()))
+    }
+
+    /// Returns whether a transaction is an attempt of an order that another attempt has ended.
+    pub(crate) async fn has_lost(&self, txid: Txid) -> Result<bool, Error> {
+        Ok(self.read(&txid.to_string()).await?.is_some_and(|(_, text, _)| text.parse::<Txid>().is_ok()))
     }
 
     /// Takes the first record that fits out of the list.
@@ -365,14 +370,6 @@ impl Open<'_> {
         Ok(None)
     }
 
-    pub(crate) async fn payment_of_id(&self, id: &str) -> Result<Option<IdPayment>, Error> {
-        let Some((path, text, is_foreign)) = self.read(&id_name(id)).await? else { return Ok(None) };
-        let payment = crate::json::parse(&text).and_then(|PaidId { key, body, proof, .. }| {
-            Some(IdPayment { key, paid: Paid::earlier(from_hex(&body)?, proof.into()), is_foreign })
-        });
-        payment.map(Some).ok_or_else(|| Error::malformed(&path, PAID_CONTENT))
-    }
-
     /// Returns the transaction that last paid a topic.
     pub(crate) async fn payment_of(&self, topic: &str) -> Result<Option<Txid>, Error> {
         let Some((path, text, _)) = self.read(topic).await? else { return Ok(None) };
@@ -397,7 +394,7 @@ impl Open<'_> {
         let txid = transaction.txid();
         Ok(match self.read(&txid.to_string()).await? {
             _ if is_removed(Safeguard::UniqueTxid) => Known::No,
-            Some((_, text, _)) if text.is_empty() || text == SUBMITTED => Known::Final,
+            Some((_, text, _)) if ["", SUBMITTED, ACCEPTED].contains(&text.as_str()) => Known::Final,
             None if !self.records.iter().any(|record| record.has(txid)) => Known::No,
             _ => Known::Taken,
         })
@@ -439,7 +436,7 @@ mod tests {
         let (journal, order) = (stored("tests/data", state.path()), order("2"));
         let open = journal.lock().await.unwrap();
         let attempt = &open.records[0].live()[0];
-        assert!(open.records[0].is_for(&order, &order.key()) && order.is_paid_by(&attempt.body));
+        assert!(open.records[0].is_for(&order, &order.key()) && order.fits(&attempt.body));
         assert_eq!(open.knows(attempt).await.unwrap(), Known::Final);
         assert_eq!(open.payment_of(&order.key()).await.unwrap(), Some(attempt.txid()));
     }
@@ -455,6 +452,6 @@ mod tests {
             (record.facts.id.as_deref(), record.facts.stage, record.facts.reported),
             (Some("sent"), Stage::Sent, true)
         );
-        assert!(record.is_for(&order("3"), &order("3").key()) && order("3").is_paid_by(&record.live()[0].body));
+        assert!(record.is_for(&order("3"), &order("3").key()) && order("3").fits(&record.live()[0].body));
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::codec::from_hex;
 use crate::host::Claim;
-use crate::payments::order::Kind;
+use crate::payments::order::{Kind, list_id};
 use crate::{Error, Order, Paid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -78,9 +78,9 @@ pub(crate) struct Facts {
     pub(crate) defeated: usize,
     /// Number of attempts, from the first, that an earlier occasion signed.
     pub(crate) stale: usize,
-    /// The random units that each attempt of an id adds to its fee.
+    /// Whether the attempts are for the next transaction of the list with this id. Their rows may differ.
     #[serde(default)]
-    pub(crate) salt: u64,
+    pub(crate) is_part: bool,
     /// The order's [`again`](Order::again).
     #[serde(default)]
     pub(crate) again: bool,
@@ -115,14 +115,14 @@ impl Record {
         !self.is_running() && !self.is_foreign
     }
 
-    /// Returns the attempts that may be final. They all spend the same first coin, so at most one is.
+    /// Returns the attempts that may be final. They share their first coin or an id coin, so at most one is.
     pub(crate) fn live(&self) -> &[Transaction] {
         self.attempts.get(self.facts.defeated..).unwrap_or_default()
     }
 
-    /// Returns the coin that all live attempts spend.
+    /// Returns the first coin of the last attempt. All live attempts without an id coin spend it too.
     pub(crate) fn anchor(&self) -> Option<OutPoint> {
-        self.live().first()?.body.outpoints().next().copied()
+        self.live().last()?.body.outpoints().next().copied()
     }
 
     pub(crate) fn coins(&self) -> impl Iterator<Item = OutPoint> {
@@ -163,12 +163,15 @@ impl Record {
 
     /// Returns whether the record is of an order with the same contents, whatever its id.
     pub(crate) fn is_for(&self, order: &Order, key: &str) -> bool {
+        if order.part.is_some() && order.id.is_some() {
+            return self.has_id_of(order);
+        }
         if !self.facts.key.is_empty() {
             return self.facts.key == key;
         }
         let has_key =
             || self.path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&order.released_key()));
-        let is_paid = self.attempts.last().is_some_and(|attempt| order.is_paid_by(&attempt.body));
+        let is_paid = self.attempts.last().is_some_and(|attempt| order.fits(&attempt.body));
         match order.kind {
             // The key of a refund ignored the amount, and that of a list depended on the order of rows.
             Kind::Refund | Kind::List => is_paid && !order.rest,
@@ -181,16 +184,27 @@ impl Record {
         self.is_for(order, key) && (!self.facts.reported || order.is_once() && !order.again)
     }
 
+    /// Returns whether the record has the order's id, or like it has none.
+    pub(crate) fn has_id_of(&self, order: &Order) -> bool {
+        let id = self.facts.id.as_deref();
+        id == order.id.as_deref() || order.part.is_some() && id.map(list_id) == order.id.as_deref()
+    }
+
     /// Returns whether an order continues this payment, once no process is working on that.
     pub(crate) fn is_resumed_by(&self, order: &Order, key: &str) -> bool {
-        self.facts.id == order.id && (order.id.is_some() || self.may_be_repeated_by(order, key))
+        self.has_id_of(order) && (order.id.is_some() || self.may_be_repeated_by(order, key))
     }
 
     /// Makes the record that of an order.
     pub(crate) fn assign(&mut self, order: &Order) {
         self.facts.id.clone_from(&order.id);
-        self.facts.key = order.key();
         self.facts.again = order.again;
+        self.facts.is_part = order.id.is_some() && order.part.is_some();
+        // The payment may still win against its cancellation.
+        if order.kind == Kind::Closing && !self.facts.key.is_empty() {
+            return;
+        }
+        self.facts.key = order.key();
         self.facts.topic = order.topic().or(self.facts.topic.take());
         self.facts.is_refund |= order.kind == Kind::Refund;
         self.facts.payees = order.outputs.len();

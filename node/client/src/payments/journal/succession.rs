@@ -4,7 +4,7 @@
 //! in this wallet's state directory shows such a replacement. Its ids are refused until this wallet inherits them, by a
 //! copy of the files in `done/`, which it then reads as its own.
 
-use super::ids::is_paid_id;
+use super::ids::{PaidId, id_name, is_paid_id};
 use super::{Journal, MOVED};
 use crate::payments::payroll::inherit_lists;
 use crate::{Chain, Error, Remedy};
@@ -30,7 +30,7 @@ pub(crate) struct Inheritance {
 /// Returns `false` if no wallet in a state directory can have used an id. It reads no file, since a service may have
 /// thousands of such directories.
 pub(crate) fn may_have_used(state: &Path, id: &str) -> bool {
-    let paid = Path::new("done").join(super::id_name(id));
+    let paid = Path::new("done").join(id_name(id));
     let has_records =
         |journal: &Path| journal.join("open").read_dir().is_ok_and(|mut records| records.next().is_some());
     let journals =
@@ -102,7 +102,7 @@ impl Journal {
             heir.others.clone_from(&self.others);
             // Without its rows, the heir refuses the id of a list, and so cannot pay an unfinished part again.
             if inheritance.unfinished.is_empty() {
-                inherit_lists(&stranger.directory(), &heir.directory())?;
+                inherit_lists(self.host(), &stranger.directory(), &heir.directory()).await?;
             }
             heir.copy_from(stranger, &mut inheritance).await?;
         }
@@ -142,7 +142,7 @@ impl Journal {
             let own = open.read(&name).await?.map(|(_, own, _)| own);
             if is_paid_id(&name) {
                 inheritance.ids += 1;
-                let id = crate::json::parse(&text).map(|paid: super::PaidId| paid.id);
+                let id = crate::json::parse(&text).map(|paid: PaidId| paid.id);
                 let is_begun = open
                     .records
                     .iter()

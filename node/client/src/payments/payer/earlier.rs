@@ -3,12 +3,13 @@
 //! The journal knows this state directory's payments for good. The chain shows those of copies of
 //! the wallet and of other payers, by their memo.
 
-use super::step::{Earlier, Run, Step, unfinished};
+use super::old_ids::pays_order;
+use super::step::{Earlier, Observer, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::chain::balance_cache::FEW_ADDRESSES;
 use crate::chain::history::{Cutoff, Entry, Extent, Query, Sighting, income};
 use crate::keys::{GAP, OneOrder, Payment, format_time};
-use crate::payments::journal::{Open, Record};
+use crate::payments::journal::{Author, Open, Record};
 use crate::payments::order::{Kind, refunded_by};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order};
@@ -34,6 +35,11 @@ pub(super) fn is_guarded_request(order: &Order) -> bool {
     order.kind == Kind::Once && !order.again
 }
 
+/// Returns the warning that a node cannot rule out an earlier payment.
+pub(super) fn doubt_text(doubt: Error) -> String {
+    format!("has a copy or an earlier state of this wallet paid this? {doubt}")
+}
+
 type Decision = Result<ControlFlow<Step, Amount>, Error>;
 
 impl Wallet {
@@ -56,7 +62,7 @@ impl Wallet {
     /// Returns the chain's payments to the order's payee with its memo, if the order depends on them.
     pub(super) async fn look_up(&self, run: &Run<'_>) -> Result<Doubted<Vec<Sighting>>, Error> {
         let order = run.order;
-        if order.kind != Kind::Refund && (!is_guarded_request(order) || order.memo.is_empty()) {
+        if order.kind != Kind::Refund && !is_guarded_request(order) {
             return Ok((Vec::new(), None));
         }
         // A copy of the wallet may have paid from an address that is unused here. `is_own` recognizes only the keys
@@ -67,7 +73,7 @@ impl Wallet {
 
     async fn look_up_at_one_node(&self, run: &Run<'_>, must_know: bool) -> Result<Doubted<Vec<Sighting>>, Error> {
         let order = run.order;
-        let (payee, _) = order.payee();
+        let (payee, amount) = order.payee();
         // Require the complete history when paying the unpaid rest of a request, or a refund: the amount still owed
         // depends on every earlier payment.
         let is_strict = order.rest || order.kind == Kind::Refund && !order.again;
@@ -79,20 +85,26 @@ impl Wallet {
         let extent = Extent { count, since_ms: order.since_ms, rewards: false };
         // For a wallet with many addresses, it is cheaper to list the payee's history. But that does not show which
         // payments are ours, so each entry must be fetched. If there are too many, list our own addresses after all.
-        let mut by_payee = owners.len() > FEW_ADDRESSES;
+        // Without a memo, only the amount narrows the search, and only the payee's history shows that.
+        let mut by_payee = owners.len() > FEW_ADDRESSES || order.memo.is_empty();
         let (listing, cutoff) = loop {
             let listed = if by_payee { std::slice::from_ref(&payee) } else { &owners };
             let query = Query { memo: &order.memo, ..Query::new(listed, extent) };
-            let (listing, cutoff) = match order.kind {
-                Kind::Once => self.chain.list_for_request(payee, order.since_ms, query).await?,
+            let (mut listing, cutoff) = match order.kind {
+                Kind::Once if !order.memo.is_empty() => {
+                    self.chain.list_for_request(payee, order.since_ms, query).await?
+                }
                 _ => (self.chain.list(query).await?, Cutoff::default()),
             };
+            if by_payee && order.memo.is_empty() {
+                listing.entries.retain(|entry| entry.received >= amount.units());
+            }
             if !by_payee || listing.entries.len() <= INCOMING_MAX {
                 break (listing, cutoff);
             }
             by_payee = false;
         };
-        let from_ms = if order.kind == Kind::Once { cutoff.from_ms } else { order.since_ms };
+        let from_ms = if order.kind == Kind::Once && !order.memo.is_empty() { cutoff.from_ms } else { order.since_ms };
         if is_strict {
             self.chain.ensure_complete(&listing, 0, from_ms).await?;
             self.chain.ensure_recent(&listing.view)?;
@@ -108,10 +120,10 @@ impl Wallet {
         let entries = listing.entries.iter().filter(is_wanted).collect();
         let mut sightings = run.sightings.check(&self.chain, entries, &order.memo).await?;
         sightings.retain(|seen| {
-            let is_equal = self.is_own(&seen.body) && order.is_paid_by(&seen.body);
-            is_equal || income(&seen.body, payee) > Amount::ZERO && cutoff.admits(seen)
+            let is_equal = self.is_own(&seen.body) && order.fits(&seen.body);
+            is_equal || !order.memo.is_empty() && income(&seen.body, payee) > Amount::ZERO && cutoff.admits(seen)
         });
-        let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body));
+        let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.fits(&seen.body));
         if is_strict || is_found || order.again || is_removed(Safeguard::RequestBlocks) {
             return Ok((sightings, None));
         }
@@ -127,24 +139,57 @@ impl Wallet {
         }
     }
 
+    /// Fails if a copy has paid the request or the refund of a draft while its file was away, or anybody its request for
+    /// one order.
+    pub(super) async fn check_draft(
+        &self,
+        body: &TransactionBody,
+        request: Option<OneOrder>,
+        record: &Record,
+        observer: &mut impl Observer,
+    ) -> Result<(), Error> {
+        let facts = &record.facts;
+        if facts.topic.as_ref().is_none_or(|topic| topic.starts_with("list-")) || !pays_order(body) {
+            return Ok(());
+        }
+        match self.excess_of(body, request, facts.is_refund).await {
+            Ok(None) => {}
+            Ok(Some(excess)) if facts.again => observer.warning(&excess),
+            Ok(Some(excess)) => return Err(Error::input(format!("{excess}; --again sends it anyway"))),
+            Err(doubt) if facts.again => observer.warning(&doubt_text(doubt)),
+            Err(doubt) => return Err(doubt),
+        }
+        Ok(())
+    }
+
     /// Returns a message if a draft and the payments on the chain exceed the refunded payment, or the `request`.
-    pub(super) async fn excess_of(
+    async fn excess_of(
         &self,
         draft: &TransactionBody,
         request: Option<OneOrder>,
+        is_refund: bool,
     ) -> Result<Option<String>, Error> {
         let (order, verb, verbs) = match (refunded_by(&draft.memo), request, draft.outputs.first()) {
             (_, Some(OneOrder { due, since_ms }), Some(output)) => {
                 let once = Order::once(Payment { to: *output.lock.owner(), amount: due, memo: draft.memo.clone() });
                 (Order { due: Some(due), since_ms, ..once }, "paid", "pays")
             }
-            (Some(refunded), ..) => (self.refund(refunded, Some(Amount::ZERO)).await?, "refunded", "refunds"),
+            (Some(refunded), ..) if is_refund => {
+                (self.refund(refunded, Some(Amount::ZERO)).await?, "refunded", "refunds")
+            }
+            (_, None, Some(&Output { amount, lock })) => {
+                let once = Order::once(Payment { to: *lock.owner(), amount, memo: draft.memo.clone() });
+                (Order { due: Some(amount), ..once }, "paid", "pays")
+            }
             _ => return Ok(None),
         };
         let (payee, _) = order.payee();
         let due = order.due.unwrap_or_default();
         let (mut others, _) = self.look_up(&self.start(&order).await?).await?;
-        let counts = |seen: &Sighting| self.is_own(&seen.body) || request.is_some() && seen.proven.is_some();
+        let counts = |seen: &Sighting| match request {
+            Some(_) => self.is_own(&seen.body) || seen.proven.is_some(),
+            None => self.is_own(&seen.body) && (is_refund || order.fits(&seen.body)),
+        };
         others.retain(|seen| counts(seen) && seen.body != *draft);
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
         let excess = sum([paid, income(draft, payee)].into_iter()).checked_sub(due).unwrap_or_default();
@@ -169,8 +214,14 @@ impl Wallet {
         sightings: &[Sighting],
     ) -> Result<ControlFlow<Step, Vec<Output>>, Error> {
         let order = run.order;
-        let others = sightings.iter().filter(|seen| resumed.is_none_or(|record| !record.has(seen.txid)));
-        let (proven, pending): (Vec<_>, Vec<_>) = others.partition(|seen| seen.proven.is_some());
+        let mut others = Vec::new();
+        for seen in sightings.iter().filter(|seen| resumed.is_none_or(|record| !record.has(seen.txid))) {
+            // Without a reference, an equal payment of another order of this journal says nothing about the request.
+            if !order.memo.is_empty() || !matches!(open.author(seen.txid).await?, Author::Journal) {
+                others.push(seen);
+            }
+        }
+        let (proven, pending): (Vec<_>, Vec<_>) = others.into_iter().partition(|seen| seen.proven.is_some());
         let own_pending = pending.iter().find(|seen| self.is_own(&seen.body) && !order.again);
         let decision = match (order.kind, own_pending) {
             (Kind::Refund, _) => self.refund_due(run, open, resumed, &proven, own_pending.copied()).await?,
@@ -191,7 +242,7 @@ impl Wallet {
     ) -> Decision {
         let order = run.order;
         let (payee, amount) = order.payee();
-        if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body)) {
+        if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.fits(&seen.body)) {
             return Err(Error::AlreadyPaid(equal.txid));
         }
         let (Some(due), Some(last)) = (order.due, others.last()) else { return Ok(Continue(amount)) };

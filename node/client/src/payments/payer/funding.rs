@@ -1,12 +1,14 @@
 //! Chooses the coins of a payment, and builds its transaction.
 
+use super::ids::Regime;
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::chain::balance_cache::{FEW_ADDRESSES, Recheck};
 use crate::chain::history::payers;
+use crate::codec::digest;
 use crate::keys::{
     BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_fee, check_target, choose_all, choose_with,
-    fee_limit, format_time, unsigned,
+    fee_limit, format_time, has_id_coin, inputs, unsigned,
 };
 use crate::payments::journal::{Known, Open, Record, Stage};
 use crate::payments::order::Kind;
@@ -32,7 +34,11 @@ const ASKED_MAX: usize = 90;
 /// Number of a larger wallet's richest addresses that a payment tries first.
 const RICHEST: usize = 16;
 
+/// Number of values that the salt of a fee can have.
+pub(crate) const SALTS: u64 = 8_192;
+
 /// Coins and prices, as a node states them.
+#[derive(Clone)]
 pub(super) struct Offer {
     coins: Vec<Coin>,
     /// Whether the addresses have no further coins.
@@ -46,6 +52,17 @@ pub(super) struct Offer {
 }
 
 impl Offer {
+    /// Returns these prices with one coin of many.
+    pub(super) fn with_only(&self, coin: Coin) -> Self {
+        Self { coins: vec![coin], is_whole: false, ..self.clone() }
+    }
+
+    /// Returns whether the coins that a run may spend can pay its order.
+    pub(super) fn suffices(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> bool {
+        let target = target(run.order, &run.order.outputs, &run.ids, self);
+        target.is_ok_and(|target| choose_with(None, &self.free(run, reserved), target).is_ok())
+    }
+
     /// Returns the coins that a run may spend.
     pub(super) fn free(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> Vec<Coin> {
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
@@ -93,7 +110,7 @@ impl Wallet {
         Ok(offer)
     }
 
-    /// Returns the fee that an order would cost now, without the addition for an [id](Order::id). Nothing
+    /// Returns the fee that an order would cost now, without the price of an [id](Order::id). Nothing
     /// is signed.
     ///
     /// # Errors
@@ -119,7 +136,7 @@ impl Wallet {
     /// Chooses coins without regard to other payments.
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
         let offer = self.offer(run, None, &BTreeSet::new()).await?;
-        let target = target(run.order, &run.order.outputs, &offer)?;
+        let target = target(run.order, &run.order.outputs, &run.ids, &offer)?;
         let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
             // The node listed only our largest coins, and they fall short. Fetch the balance to choose the right error:
             // either the money is lacking, or it is split into more coins than one transaction can spend.
@@ -159,13 +176,12 @@ impl Wallet {
         }
         loop {
             let mut owners: Vec<Owner> = funded.iter().take(asked).map(|(owner, _)| *owner).collect();
-            let earlier = resumed.and_then(|record| record.live().first()).map(|attempt| payers(&attempt.body));
+            let earlier = resumed.and_then(|record| record.live().last()).map(|attempt| payers(&attempt.body));
             owners.extend(earlier.into_iter().flatten().filter(|owner| self.keys.public(owner).is_some()));
             owners.sort();
             owners.dedup();
             let offer = self.coins_and_prices(&owners, count).await?;
-            let suffices = |target| choose_with(None, &offer.free(run, reserved), target).is_ok();
-            if asked >= count.min(funded.len()) || target(run.order, &run.order.outputs, &offer).is_ok_and(suffices) {
+            if asked >= count.min(funded.len()) || offer.suffices(run, reserved) {
                 return Ok(Offer { is_whole: offer.is_whole && funded.len() <= asked, ..offer });
             }
             asked = count;
@@ -182,16 +198,24 @@ impl Wallet {
         offer: Offer,
     ) -> Result<ControlFlow<Step, Option<Transaction>>, Error> {
         let anchor = anchor(resumed);
-        let first = offer.coins.iter().find(|coin| Some(coin.outpoint) == anchor).copied();
-        if anchor.is_some() && first.is_none() {
-            // All attempts at a payment spend the same first coin, so that at most one succeeds. The node does not
-            // offer that coin, probably because it has already received the last attempt. So send that one again.
-            return Ok(Continue(None));
+        let live = resumed.map_or(&[][..], Record::live);
+        // Attempts with id coins conflict anyway. Unless a node holds one, their first coin is probably spent.
+        let may_leave_anchor =
+            !run.ids.is_empty() && !run.is_contested && live.iter().all(|attempt| has_id_coin(&attempt.body));
+        let is_usable = |coin: &&Coin| !may_leave_anchor || !run.unusable.contains(&coin.outpoint);
+        let first = offer.coins.iter().filter(is_usable).find(|coin| Some(coin.outpoint) == anchor).copied();
+        if let Some(last) = live.last().filter(|_| anchor.is_some() && first.is_none() && !may_leave_anchor) {
+            // All other attempts spend the same first coin, so that at most one succeeds. The node does not offer that
+            // coin, probably because it has already received the last attempt. So send that one again, or race it.
+            let must_race = run.order.kind == Kind::Closing && !run.order.fits(&last.body);
+            let racer = must_race.then(|| self.racer(last, run.order, &run.ids, &offer));
+            return racer.transpose().map(Continue);
         }
         let mut free = offer.free(run, &reserved(open));
         free.retain(|coin| Some(*coin) != first);
         let doubtful = coins_of(open, |_| true);
-        let target = target(run.order, &outputs, &offer)?;
+        let ids = run.ids.clone();
+        let target = target(run.order, &outputs, &ids, &offer)?;
         let selection = match select(run, first, &free, &doubtful, target) {
             Ok(selection) => selection,
             Err(error) => {
@@ -208,15 +232,46 @@ impl Wallet {
         }
         let spare = free.iter().filter(|coin| !selection.coins.contains(coin)).map(|coin| coin.amount);
         run.takes_last_coins = Amount::checked_sum(spare).is_some_and(|spare| spare <= selection.paid());
-        let mut body = self.body(run.order, outputs, &selection)?;
+        let mut body = self.body(run.order, outputs, &ids, &selection)?;
         let limit = run.order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, body.new_outputs()));
         let limit = limit.checked_sub(run.fees).unwrap_or_default();
         add_salt(run, &mut body, limit, &offer.limits);
         let Some(attempt) = self.unique(run, open, resumed, body, &offer.limits).await? else {
-            return Ok(if anchor.is_some() { Continue(None) } else { Break(Step::Again) });
+            return Ok(if first.is_some() && !may_leave_anchor { Continue(None) } else { Break(Step::Again) });
         };
         check_fee(&attempt.body, limit)?;
         Ok(Continue(Some(attempt)))
+    }
+
+    /// Returns the transaction that spends the money of an attempt back, with `ids`, for at least the same fee. `order`
+    /// has its memo and its limits.
+    pub(super) fn racer(
+        &self,
+        attempt: &Transaction,
+        order: &Order,
+        ids: &[OutPoint],
+        offer: &Offer,
+    ) -> Result<Transaction, Error> {
+        let payers = payers(&attempt.body);
+        let sum = attempt.body.input_sum().unwrap_or_default();
+        let mut signers = BTreeSet::from_iter(attempt.body.signers.iter().copied());
+        signers.retain(|key| payers.contains(&Owner::from(key)));
+        signers.extend(ids.first().and_then(|_| self.keys.public(&self.home())));
+        let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };
+        let mut body = TransactionBody {
+            inputs: inputs(attempt.body.inputs.iter().filter(|input| !input.outpoint.is_id()).copied(), ids),
+            outputs: vec![back],
+            memo: order.memo.clone(),
+            signers: signers.into_iter().collect(),
+        };
+        let bytes = unsigned(body.clone()).encoded_len();
+        let new_outputs = body.new_outputs();
+        let before = attempt.body.fee().unwrap_or_default();
+        let fee = offer.limits.fee_at(order.fee_rate.unwrap_or(offer.fee_rate), bytes, new_outputs).max(before);
+        let amount = sum.checked_sub(fee).filter(|left| left.units() >= offer.limits.dust_units);
+        body.outputs = vec![Output { amount: amount.ok_or(BuildError::Dust(Amount::ZERO))?, ..back }];
+        check_fee(&body, fee_limit(bytes, new_outputs).max(before))?;
+        Ok(unsigned(body))
     }
 
     /// Returns the step for an order that the free coins cannot pay.
@@ -285,6 +340,7 @@ impl Wallet {
         &self,
         order: &Order,
         mut outputs: Vec<Output>,
+        ids: &[OutPoint],
         selection: &Selection,
     ) -> Result<TransactionBody, BuildError> {
         let back = Lock::Address(selection.coins.first().map_or_else(|| self.home(), |coin| coin.owner));
@@ -295,10 +351,10 @@ impl Wallet {
         }
         let mut signers = BTreeSet::new();
         signers.extend(order.cosigner());
-        for coin in &selection.coins {
-            signers.insert(self.keys.public(&coin.owner).ok_or(BuildError::KeyMissing(coin.owner))?);
+        for owner in selection.coins.iter().map(|coin| coin.owner).chain(ids.first().map(|_| self.home())) {
+            signers.insert(self.keys.public(&owner).ok_or(BuildError::KeyMissing(owner))?);
         }
-        let inputs = selection.coins.iter().map(Coin::input).collect();
+        let inputs = inputs(selection.coins.iter().map(Coin::input), ids);
         Ok(TransactionBody { inputs, outputs, memo: order.memo.clone(), signers: signers.into_iter().collect() })
     }
 
@@ -317,7 +373,6 @@ impl Wallet {
             let known = match resumed.filter(|record| record.has(attempt.txid())) {
                 Some(record) if record.is_stale(attempt.txid()) => Known::Taken,
                 Some(record) if record.live().iter().any(|live| live.txid() == attempt.txid()) => Known::No,
-                _ if run.copied.contains(&attempt.txid()) => Known::Final,
                 _ => open.knows(&attempt).await?,
             };
             let last = remainder(run.order, &mut body).filter(|last| last.amount.units() > limits.dust_units);
@@ -366,20 +421,44 @@ fn remainder<'a>(order: &Order, body: &'a mut TransactionBody) -> Option<&'a mut
     if exists { body.outputs.last_mut() } else { None }
 }
 
-/// Adds the run's salt to the fee, as far as the change and `fee_max` allow.
+/// Adds units that depend on the id to the fee while ids have no coins, as far as the change and `fee_max` allow.
+///
+/// Two copies of a wallet that pay equal orders at once choose the same coins. Without this, they would build one
+/// transaction, and each would take it for the payment of its own id.
 fn add_salt(run: &Run<'_>, body: &mut TransactionBody, fee_max: Amount, limits: &Limits) {
+    let (Some(id), Regime::Journal) = (&run.order.id, run.regime) else { return };
+    if is_removed(Safeguard::Salt) {
+        return;
+    }
+    let salt = digest(id).get(..4).and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or_default() % SALTS;
     let allowed = fee_max.units().saturating_sub(body.fee().unwrap_or(fee_max).units());
     let Some(last) = remainder(run.order, body) else { return };
     let room = allowed.min(last.amount.units().saturating_sub(limits.dust_units));
-    last.amount = Amount(last.amount.units() - run.salt.checked_rem(room).unwrap_or_default());
+    last.amount = Amount(last.amount.units() - salt.checked_rem(room).unwrap_or_default());
 }
 
 /// Returns the target of coin selection, unless the order breaks a limit in force.
-pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer) -> Result<Target<'a>, Error> {
+pub(super) fn target<'a>(
+    order: &'a Order,
+    outputs: &'a [Output],
+    ids: &'a [OutPoint],
+    offer: &Offer,
+) -> Result<Target<'a>, Error> {
     let limits = offer.limits;
     let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
     let more_signers = order.cosigner().iter().len();
-    let target = Target { outputs, memo: &order.memo, more_signers, entry_slots: offer.entry_slots, fee_rate, limits };
+    // The next part spends the change, and readers of a list take its last output for that.
+    let needs_change = matches!(order.kind, Kind::Part | Kind::Closing);
+    let target = Target {
+        outputs,
+        memo: &order.memo,
+        ids,
+        needs_change,
+        more_signers,
+        entry_slots: offer.entry_slots,
+        fee_rate,
+        limits,
+    };
     // Reword the errors with the limits now in force. `BuildError`'s own messages state the protocol's original limits.
     check_target(target).map_err(|error| {
         Error::Limit(match error {
@@ -397,7 +476,7 @@ pub(super) fn target<'a>(order: &'a Order, outputs: &'a [Output], offer: &Offer)
             other => other.to_string(),
         })
     })?;
-    if !(1..=PAYEES_MAX).contains(&outputs.len()) {
+    if order.kind != Kind::Closing && !(1..=PAYEES_MAX).contains(&outputs.len()) {
         return Err(Error::input(format!("a payment has 1 to {PAYEES_MAX} payees")));
     }
     Ok(target)

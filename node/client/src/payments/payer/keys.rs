@@ -1,7 +1,7 @@
 //! A wallet's keys: the public ones, and the secrets or the signer behind them.
 
 use crate::host::Task;
-use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, Phrase};
+use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, IdKey, Phrase};
 use crate::{Error, Remedy};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -52,6 +52,7 @@ pub(super) struct Keyring {
     /// Source of further keys, which a copy of the wallet may have used.
     pub(super) phrase: Option<(Phrase, NetworkKind)>,
     pub(super) signer: Option<Arc<dyn Signer>>,
+    pub(super) id_key: Option<IdKey>,
     /// The members behind the only key, if that is a group's.
     #[cfg(not(target_family = "wasm"))]
     pub(super) group: Option<timecoin_protocol::group::Group>,
@@ -66,7 +67,8 @@ impl Keyring {
                 derived.add_secret(key);
             }
         }
-        Self { listed: derived.owners.len(), derived: Mutex::new(derived), ..Self::default() }
+        let id_key = derived.secret.first().map(IdKey::of);
+        Self { listed: derived.owners.len(), id_key, derived: Mutex::new(derived), ..Self::default() }
     }
 
     pub(super) fn of_public(keys: Vec<PublicKey>, in_use: usize) -> Self {

@@ -7,6 +7,7 @@ use super::earlier::is_guarded_request;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
 use crate::payments::journal::{Open, Record, Stage};
+use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid};
 use std::time::Duration;
@@ -65,9 +66,17 @@ impl Wallet {
         unsigned: Option<Txid>,
         observer: &mut impl Observer,
     ) -> Result<Paid, PayFailure> {
+        if let Some(id) = order.id.as_ref().filter(|_| order.kind != Kind::Closing) {
+            self.journal.note_try(id).await;
+        }
         let is_told = matches!(
             error,
-            Error::NotFinal { .. } | Error::AlreadyPaid(_) | Error::PartlyPaid { .. } | Error::PaidByCopy(_)
+            Error::NotFinal { .. }
+                | Error::AlreadyPaid(_)
+                | Error::PartlyPaid { .. }
+                | Error::PaidByCopy(_)
+                | Error::Cancelled(_)
+                | Error::IdUsed { .. }
         );
         if is_told || is_removed(Safeguard::LiveAttempt) {
             return Err(error.into());
@@ -76,9 +85,12 @@ impl Wallet {
         let open = self.journal.peek().await?;
         // Look for a finished payment after reading the open records. A payment is written to `done/` before its record
         // is removed, so in this order it cannot be missed in both.
-        if let Some(id) = &order.id
-            && let Some(done) = open.payment_of_id(id).await?.filter(|done| !done.is_foreign && done.key == order.key())
+        if let (Some(id), None) = (&order.id, &order.part)
+            && let Some(done) = open.payment_of_id(id).await?
+            && !done.is_foreign
+            && !matches!(error, Error::Unfinished { .. })
         {
+            order.judge(&done.paid)?;
             observer.paid(&done.paid);
             return Ok(done.paid);
         }

@@ -9,29 +9,30 @@
 //! | `keys`, `wallet` | keys, addresses and money |
 //! | `group` | the members of a group, and whether it can pay |
 //! | `step` | the state of one call, and its next steps |
-//! | `earlier`, `copies`, `adoption` | earlier payments of requests and refunds, and of ids by copies of the wallet |
+//! | `earlier` | earlier payments of requests and refunds |
+//! | `ids` | the coins of ids, and the result of a used one |
+//! | `old_ids` | the rule for ids that may have been paid without a coin |
 //! | `funding` | coins and the transaction |
-//! | `parts` | prices and drafts of a long list |
 //! | `stake` | bonds that would lose money |
 //! | `prepare` | the next step, under the journal's lock |
 //! | `live` | the result of a call that fails while an attempt lives |
 //! | `run` | sending and reporting |
-//! | `sweep` | drafts of everything in several transactions |
-//! | `unfinished` | listing, cancelling and submitting |
-//! | `tries`, `predecessors`, `give_up` | whether an id is unpaid, and may be given up |
+//! | `parts`, `sweep` | prices and drafts of several transactions |
+//! | `closing` | the state of an id, and its cancellation |
+//! | `unfinished` | listing, forgetting and cancelling payments |
+//! | `submit` | signed drafts |
+//! | `predecessors` | ids of a wallet that this one has replaced |
 //! | `vouchers` | links that carry money |
 
-mod adoption;
-mod copies;
+mod closing;
 mod earlier;
 mod funding;
 #[cfg(not(target_family = "wasm"))]
-mod give_up;
-#[cfg(not(target_family = "wasm"))]
 mod group;
+mod ids;
 mod keys;
 mod live;
-#[cfg(not(target_family = "wasm"))]
+mod old_ids;
 mod parts;
 #[cfg(not(target_family = "wasm"))]
 mod predecessors;
@@ -40,25 +41,27 @@ mod queue;
 mod run;
 mod stake;
 mod step;
+mod submit;
 #[cfg(not(target_family = "wasm"))]
 mod sweep;
-#[cfg(not(target_family = "wasm"))]
-mod tries;
 mod unfinished;
 mod vouchers;
 mod wallet;
 
+pub(crate) use ids::Regime;
 pub use keys::Signer;
 pub(crate) use live::PayFailure;
+pub(crate) use parts::Prices;
 pub use step::{Earlier, Observer};
 pub(crate) use unfinished::Unfinished;
 pub use wallet::Wallet;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use {
-    copies::Copies,
-    give_up::{HeldId, pays_order},
+    funding::SALTS,
     group::{group_rules, groups_frozen},
+    ids::begins_list,
+    old_ids::pays_order,
+    parts::ID_COINS_MAX,
     predecessors::refuse_id_of_other,
-    step::SALTS,
-    tries::{ANY_ORDER, Tries},
+    submit::Submission,
 };

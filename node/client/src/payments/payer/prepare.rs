@@ -1,17 +1,17 @@
 //! Decides, under the journal's lock, whether an order is new, a retry, or paid.
 
-use super::earlier::{is_guarded_list, refuse_equal, refuse_repeat};
+use super::earlier::{doubt_text, is_guarded_list, refuse_equal, refuse_repeat};
 use super::funding::{is_anchor_busy, reserved};
 use super::stake::naming_attempt;
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
+use crate::chain::sending::is_cancellation;
 use crate::keys::format_time;
 use crate::payments::journal::{Open, Record, Stage};
-use crate::payments::order::Kind;
+use crate::payments::order::{Kind, closing_key};
 use crate::rpc::Presence;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid};
-use futures::future::join;
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
@@ -25,7 +25,7 @@ const TIDIED_MAX: usize = 8;
 /// Returns whether an order has to wait for a record on which another process is working.
 fn must_follow(order: &Order, key: &str, record: &Record) -> bool {
     order.kind == Kind::Everything
-        || order.id.is_some() && record.facts.id == order.id
+        || order.id.is_some() && record.has_id_of(order)
         || is_guarded_list(order) && record.facts.topic == order.topic()
         || order.is_once() && (record.is_for(order, key) || record.facts.topic == order.topic())
 }
@@ -45,7 +45,10 @@ impl Wallet {
             Break(step) => return Ok(step),
             Continue(resumed) => resumed,
         };
-        run.salt = resumed.as_ref().map_or(run.salt, |record| record.facts.salt);
+        let resumed = match Box::pin(self.read_ids(run, &open, resumed)).await? {
+            Break(step) => return Ok(step),
+            Continue(resumed) => resumed,
+        };
         self.tidy(&mut open, TIDIED_MAX).await?;
         if resumed.as_ref().is_none_or(|record| record.live().is_empty()) {
             refuse_doubt(order, &key, &open)?;
@@ -58,15 +61,19 @@ impl Wallet {
         // Fetch the coins before searching for earlier payments. If a copy of the wallet pays this order just after the
         // search, both saw the same coins. Coin selection is deterministic, so their payments conflict, and only one
         // succeeds.
-        let offer = Box::pin(self.offer(run, resumed.as_ref(), &reserved(&open))).await?;
-        let (copied, sightings) =
-            join(Box::pin(self.find_copied(run, &open, resumed.as_ref())), Box::pin(self.look_up(run))).await;
-        let (sightings, doubt) = match sightings {
+        let reserved = reserved(&open);
+        let known = run.offer.take().filter(|offer| resumed.is_none() && offer.suffices(run, &reserved));
+        let must_account = known.is_none() && run.regime.has_old_ids();
+        let offer = match known {
+            Some(offer) => offer,
+            None => Box::pin(self.offer(run, resumed.as_ref(), &reserved)).await?,
+        };
+        let (sightings, doubt) = match Box::pin(self.look_up(run)).await {
             // A busy node is often current again a moment later, and a customer is waiting.
             Err(behind @ Error::Behind { .. }) if order.kind == Kind::Once => return Ok(Step::Wait(behind)),
             found => found?,
         };
-        run.warn_of(doubt);
+        run.warnings.extend(doubt.map(doubt_text));
         let outputs = match self.outputs_due(run, &open, resumed.as_ref(), &sightings).await? {
             Break(step) => return Ok(step),
             Continue(outputs) => outputs,
@@ -78,8 +85,11 @@ impl Wallet {
                 None => Error::input(format!("{expired}; ask for a new one")),
             });
         }
-        if let Some(step) = run.heed(copied?)? {
-            return Ok(step);
+        if must_account {
+            match Box::pin(self.account_for_spends(order, &open, resumed.as_ref(), &mut run.warnings)).await {
+                Err(behind @ Error::Behind { .. }) => return Ok(Step::Wait(behind)),
+                result => result?,
+            }
         }
         self.chain.refuse_slashed(&outputs).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
         #[cfg(not(target_family = "wasm"))]
@@ -101,6 +111,12 @@ impl Wallet {
             Some(record) => record,
             None => open.begin(&key),
         };
+        // A list takes whichever of its attempts wins. Any other caller would get what it has not asked for.
+        let is_other =
+            record.latest().is_some_and(|last| is_cancellation(&last.body) || run.is_draft && order.kind == Kind::Part);
+        if attempt.is_none() && is_other && !record.latest().is_some_and(|last| order.fits(&last.body)) {
+            return Err(unfinished(&record, "has the same id"));
+        }
         let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));
         if attempt.is_none() && (order.fee_rate.is_some() || order.max_fee.is_some()) {
             let fee = format_time(record.latest().and_then(|sent| sent.body.fee()).unwrap_or_default());
@@ -109,7 +125,6 @@ impl Wallet {
             ));
         }
         record.assign(order);
-        record.facts.salt = run.salt;
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
         open.save(&mut record, attempt).await?;
@@ -127,26 +142,23 @@ impl Wallet {
         open: &mut Open<'_>,
     ) -> Result<ControlFlow<Step, Option<Record>>, Error> {
         let record = open.take(|record| record.is_idle() && record.is_resumed_by(order, key));
-        if let Some(id) = &order.id {
-            let done = open.payment_of_id(id).await?;
-            let bound = done.as_ref().map(|done| &done.key).or(record.as_ref().map(|record| &record.facts.key));
-            if bound.is_some_and(|bound| bound != key) {
-                return Err(Error::IdInUse(id.clone()));
-            }
-            match (done, record.is_some()) {
-                (Some(done), _) if done.is_foreign => {
+        if let Some(id) = order.id.as_ref().filter(|_| order.part.is_none()) {
+            if let Some(done) = open.payment_of_id(id).await? {
+                order.judge(&done.paid)?;
+                if done.is_foreign && order.kind != Kind::Closing {
                     let txid = done.paid.txid;
                     return Err(Error::input(format!(
                         "the id {id:?} was paid by {txid} on the wallet's earlier network"
                     )));
                 }
-                (Some(done), _) => {
-                    return Ok(Break(match record {
-                        Some(record) => Step::Proved(record, done.paid),
-                        None => Step::Paid(done.paid),
-                    }));
-                }
-                (None, _) => {}
+                return self.used_by(order, record, done.paid).await;
+            }
+            // A cancellation fits any payment, and binds the id to none.
+            let differs = |record: &Record| {
+                ![key, record.facts.key.as_str()].contains(&closing_key().as_str()) && record.facts.key != key
+            };
+            if record.as_ref().is_some_and(|record| record.facts.is_part || differs(record)) {
+                return Err(Error::IdInUse(id.clone()));
             }
         }
         let Some(mut record) = record else { return Ok(Continue(None)) };
@@ -197,10 +209,12 @@ impl Wallet {
 /// Refuses a new order that may be meant as the retry of a record which it cannot resume.
 fn refuse_doubt(order: &Order, key: &str, open: &Open<'_>) -> Result<(), Error> {
     for record in open.records.iter().filter(|record| !record.is_running() && !record.live().is_empty()) {
-        let has_same_id = order.id.is_some() && record.facts.id == order.id;
+        let has_same_id = order.id.is_some() && record.has_id_of(order);
         // Equal orders with different ids are separate payments, unless they pay a request, which is paid only once.
         let is_told_apart = order.id.is_some() && record.facts.id.is_some() && order.kind != Kind::Once;
-        if !has_same_id && (order.again || is_told_apart || !record.may_be_repeated_by(order, key)) {
+        if !has_same_id
+            && (order.again || is_told_apart || order.kind == Kind::Closing || !record.may_be_repeated_by(order, key))
+        {
             continue;
         }
         return Err(match (record.paid(), &record.facts.id) {

@@ -1,12 +1,13 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
+use super::funding::Offer;
 use super::live::PayFailure;
 use super::queue::Place;
 use super::step::{Observer, Run, Step, TURN_WAIT};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};
 use crate::host::Stopwatch;
-use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit};
+use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit, has_id_coin};
 use crate::payments::journal::{Open, Record, Stage};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
@@ -62,6 +63,16 @@ impl Wallet {
         order: &Order,
         observer: &mut impl Observer,
     ) -> Result<Paid, PayFailure> {
+        self.pay_from(order, None, observer).await
+    }
+
+    /// Pays an order, from the coin of `offer` if that suffices.
+    pub(super) async fn pay_from(
+        &self,
+        order: &Order,
+        offer: Option<Offer>,
+        observer: &mut impl Observer,
+    ) -> Result<Paid, PayFailure> {
         self.ensure_can_sign()?;
         if order.cosigner().is_some() && order.validator.is_none() && self.keys.signer.is_none() {
             return Err(Error::usage(
@@ -70,7 +81,7 @@ impl Wallet {
             )
             .into());
         }
-        let (error, unsigned) = match Box::pin(self.start(order)).await {
+        let (error, unsigned) = match Box::pin(self.start(order)).await.map(|run| Run { offer, ..run }) {
             Ok(mut run) => match Box::pin(self.pay_after_merging(&mut run, observer)).await {
                 Ok(paid) => return Ok(paid),
                 Err(error) => (error, run.unsigned),
@@ -93,15 +104,24 @@ impl Wallet {
     pub async fn draft(&self, order: &Order, observer: &mut impl Observer) -> Result<Draft, Error> {
         let mut run = Run { is_draft: true, ..self.start(order).await? };
         let end = Box::pin(self.drive(&mut run, observer)).await;
+        if let (Some(id), Err(_), false) = (&order.id, &end, order.kind == Kind::Closing) {
+            self.journal.note_try(id).await;
+        }
         self.journal.flush().await;
         match end? {
             End::Draft(transaction) => {
+                // An earlier attempt, from before rule set 5, may be all that can be offered.
+                let names = if has_id_coin(&transaction.body) { order.names().to_vec() } else { Vec::new() };
                 let mut draft = self.draft_of(vec![transaction]);
+                draft.remarks.id.clone_from(&order.id);
+                draft.remarks.is_list = order.id.is_some() && order.part.is_some();
+                draft.remarks.coins = vec![names];
                 draft.remarks.deadline_ms = Some(order.deadline_ms).filter(|deadline_ms| *deadline_ms < u64::MAX);
                 draft.remarks.request = order.one_order();
                 draft.sign(order.validator.as_slice());
                 Ok(draft)
             }
+            End::Paid(paid) if order.kind == Kind::Closing && order.part.is_none() => Err(Error::Cancelled(paid.txid)),
             End::Paid(paid) => Err(Error::AlreadyPaid(paid.txid)),
             End::Scattered(_, error) => Err(BuildError::from(error).into()),
         }
@@ -116,7 +136,7 @@ impl Wallet {
     }
 
     pub(crate) fn draft_of(&self, transactions: Vec<Transaction>) -> Draft {
-        let remarks = Remarks { keystore: self.keystore.clone(), deadline_ms: None, request: None };
+        let remarks = Remarks { keystore: self.keystore.clone(), ..Remarks::default() };
         #[cfg_attr(target_family = "wasm", expect(unused_mut, reason = "the JavaScript package has no groups"))]
         let mut draft = Draft::new(self.chain.genesis(), self.chain.network().genesis_hash, transactions, remarks);
         #[cfg(not(target_family = "wasm"))]
@@ -279,7 +299,9 @@ impl Wallet {
                 Ok(self.conclude(run, record, paid, observer).await?.ok_or(Error::Busy))
             }
             Ok(Settled::Defeated(winner)) => {
-                self.journal.defeat(record).await?;
+                if defeats(&winner, record.live()) {
+                    self.journal.defeat(record).await?;
+                }
                 run.unusable.extend(winner.outpoints());
                 Ok(Err(rejected(transaction.txid(), &winner)))
             }
@@ -313,6 +335,12 @@ impl Wallet {
         paid: Paid,
         observer: &mut impl Observer,
     ) -> Result<Option<Paid>, Error> {
+        let verdict = run.order.judge(&paid);
+        if verdict.is_err() || run.is_draft && run.order.kind == Kind::Closing {
+            self.journal.prove(&mut record, &paid).await?;
+            self.journal.remove(record).await?;
+            return verdict.map(|()| Some(paid));
+        }
         if !record.is_stale(paid.txid) && !run.is_draft {
             return self.report(record, paid, observer).await.map(Some);
         }
@@ -351,7 +379,7 @@ impl Wallet {
         Ok(paid)
     }
 
-    /// Ends the records whose coins a final transaction has spent. A cancellation frees their ids.
+    /// Ends the records whose coins a final transaction has spent. A cancellation frees the ids that it has not used.
     pub(super) async fn end_defeated(&self, mut open: Open<'_>, winner: &TransactionBody) -> Result<(), Error> {
         let is_defeated =
             |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());

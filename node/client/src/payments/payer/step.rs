@@ -1,5 +1,7 @@
 //! The state of one call that pays an order, its next steps, and its observer.
 
+use super::funding::Offer;
+use super::ids::Regime;
 use super::wallet::Wallet;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::Sightings;
@@ -16,9 +18,6 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 
-/// Number of values that the salt of a fee can have. Two copies of a wallet that pay equal orders at
-/// once choose the same coins, and would otherwise both take one transaction for their own.
-pub(crate) const SALTS: u64 = 8_192;
 /// Longest wait for its turn of an order that does not wait for finality. A program may start thousands at once.
 pub(super) const TURN_WAIT: Duration = Duration::from_secs(600);
 
@@ -34,7 +33,7 @@ pub trait Observer {
     /// the payment.
     fn merged(&mut self, _merge: &Paid, _gathered: Amount, _needed: Amount) {}
 
-    /// Learns that this order may have been paid before, as a request or by a copy of the wallet. The payment goes on.
+    /// Learns of a doubt, such as a payment of the wallet that the state directory lacks.
     fn warning(&mut self, _text: &str) {}
 
     /// Sees each attempt before it leaves.
@@ -86,8 +85,6 @@ pub(super) struct Run<'a> {
     pub(super) is_searched: bool,
     /// Coins that cannot be used, whatever a node says.
     pub(super) unusable: BTreeSet<OutPoint>,
-    /// Equal payments that copies of the wallet have made. A node that lags still offers their coins.
-    pub(super) copied: Vec<Txid>,
     /// Coins that merges have made for this order.
     pub(super) merged: BTreeSet<OutPoint>,
     /// The fees of those merges.
@@ -98,8 +95,14 @@ pub(super) struct Run<'a> {
     pub(super) approved: Amount,
     /// Warnings that the observer has not seen yet.
     pub(super) warnings: Vec<String>,
-    /// Units that are added to the fee.
-    pub(super) salt: u64,
+    /// The guard of the order's ids.
+    pub(super) regime: Regime,
+    /// The id coins that the next attempt spends.
+    pub(super) ids: Vec<OutPoint>,
+    /// Whether a node holds a transaction that spends one of them.
+    pub(super) is_contested: bool,
+    /// Prices and a coin that the caller knows, so that the first attempt needs no call.
+    pub(super) offer: Option<Offer>,
     /// Whether the last attempt leaves too few free coins for an equal payment.
     pub(super) takes_last_coins: bool,
     /// Time for which the call has waited for the search of another.
@@ -111,7 +114,7 @@ pub(super) struct Run<'a> {
 /// The next thing to do for an order.
 #[cfg_attr(not(target_family = "wasm"), expect(clippy::large_enum_variant, reason = "only one exists at a time"))]
 pub(super) enum Step {
-    /// The order's id has been paid and reported.
+    /// The order's id was used before, with the order's result.
     Paid(Paid),
     /// An attempt of this record is final.
     Proved(Record, Paid),
@@ -140,17 +143,10 @@ pub(super) fn unfinished(record: &Record, why: impl Into<String>) -> Error {
     Error::Unfinished { txid: record.latest().map_or(Txid([0; 32]), Transaction::txid), why: why.into() }
 }
 
-impl Order {
-    /// Returns whether only a search of all addresses finds a copy's payment. The memo finds those of other requests.
-    pub(super) fn minds_copies(&self) -> bool {
-        if self.kind == Kind::Once { self.memo.is_empty() } else { self.id.is_some() }
-    }
-}
-
 impl Wallet {
     /// Returns whether a copy may have paid the order from an address that a node can show, and no search has found.
     async fn needs_search(&self, order: &Order) -> Result<bool, Error> {
-        if !order.minds_copies() || !self.keys.can_grow() {
+        if order.names().is_empty() || !self.keys.can_grow() || !self.known_regime().await?.has_old_ids() {
             return Ok(false);
         }
         if self.counter.notes(self.chain.host()).await?.count().is_none() {
@@ -185,7 +181,6 @@ impl Wallet {
             owners,
             is_searched,
             unusable: BTreeSet::new(),
-            copied: Vec::new(),
             merged: BTreeSet::new(),
             fees: Amount::ZERO,
             sightings: Sightings::default(),
@@ -194,11 +189,10 @@ impl Wallet {
             takes_last_coins: false,
             waited,
             unsigned: None,
-            salt: if order.id.is_some() && !is_removed(Safeguard::Salt) {
-                self.chain.host().random() % SALTS
-            } else {
-                0
-            },
+            regime: Regime::Coins,
+            ids: Vec::new(),
+            is_contested: false,
+            offer: None,
         })
     }
 }

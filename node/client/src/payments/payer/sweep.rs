@@ -37,7 +37,7 @@ impl Wallet {
         };
         let held = reserved(&open);
         coins.retain(|coin| *coin != anchor && !held.contains(&coin.outpoint));
-        let transactions = self.linked(order, anchor, coins, target(order, &order.outputs, &offer)?, bytes_max)?;
+        let transactions = self.linked(order, anchor, coins, target(order, &order.outputs, &[], &offer)?, bytes_max)?;
         let [first, _, ..] = transactions.as_slice() else { return Ok(draft) };
         open.save(&mut record, Some(first.clone())).await?;
         Ok(self.draft_of(transactions))
@@ -81,7 +81,7 @@ impl Wallet {
                     _ => {}
                 }
             }
-            let body = self.body(order, outputs, &selection)?;
+            let body = self.body(order, outputs, &[], &selection)?;
             check_fee(&body, order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, 0)))?;
             let transaction = unsigned(body);
             let outpoint = OutPoint { txid: transaction.txid(), index: 1 };

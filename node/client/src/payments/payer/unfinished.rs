@@ -1,18 +1,14 @@
-//! Payments that are not finished: listing, cancelling, forgetting, and submitting signed drafts.
+//! Payments that are not finished: listing, forgetting and cancelling them.
 
-use super::step::Observer;
 use super::wallet::Wallet;
-use crate::chain::history::payers;
-use crate::chain::sending::{CANCEL_MEMO, Settled, defeats, rejected};
-use crate::keys::{BuildError, Draft, check_fee, fee_limit, unsigned};
+use crate::chain::sending::{CANCEL_MEMO, Settled, defeats, is_cancellation};
+use crate::keys::{Draft, has_id_coin};
 use crate::payments::journal::{Record, Stage};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Chain, Error, Paid, Remedy};
+use crate::{Error, Order, Paid, Remedy};
 use std::time::Duration;
-use timecoin_protocol::address::Owner;
-use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody};
+use timecoin_protocol::transaction::{Output, Transaction};
 
 /// Shortest wait for the outcome of a cancellation.
 const CANCEL_WAIT_MIN: Duration = Duration::from_secs(1);
@@ -57,73 +53,6 @@ impl Unfinished {
     }
 }
 
-impl Chain {
-    /// Sends the transactions of a signed draft as [`send`](Self::send) does. Repeating it is safe.
-    ///
-    /// # Errors
-    /// The draft is for another network, lacks a signature or would halt the chain, or `send` fails.
-    pub async fn submit(
-        &self,
-        draft: &Draft,
-        wait: Duration,
-        observer: &mut impl Observer,
-    ) -> Result<Vec<Paid>, Error> {
-        let mut all = Vec::new();
-        for transaction in self.sendable(draft).await? {
-            let paid = match self.submit_one(transaction, wait, observer).await? {
-                Settled::Paid(paid) => paid,
-                Settled::Defeated(winner) => return Err(rejected(transaction.txid(), &winner)),
-            };
-            observer.paid(&paid);
-            all.push(paid);
-        }
-        Ok(all)
-    }
-
-    /// Returns the transactions of a draft, unless they lack a signature or would halt the chain.
-    async fn sendable<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
-        let transactions = self.signed_transactions(draft)?;
-        if !draft.may_halt {
-            Box::pin(self.refuse_halt(transactions)).await?;
-        }
-        Ok(transactions)
-    }
-
-    fn signed_transactions<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
-        let wanted = draft.genesis();
-        let genesis = self.network().genesis_hash;
-        if wanted != genesis {
-            return Err(Error::input(format!("the payment is for the network {wanted}, and the node is on {genesis}")));
-        }
-        if let Some(shortfall) = draft.shortfall() {
-            return Err(Error::usage(format!("the group's payment has {shortfall}"), Remedy::AskMember));
-        }
-        match draft.missing().first() {
-            None => Ok(draft.transactions()),
-            Some(key) => {
-                Err(Error::usage(format!("the payment lacks the signature of the key {key}"), Remedy::AddSignature))
-            }
-        }
-    }
-
-    async fn submit_one(
-        &self,
-        transaction: &Transaction,
-        wait: Duration,
-        observer: &mut impl Observer,
-    ) -> Result<Settled, Error> {
-        self.ensure_current()?;
-        let only = std::slice::from_ref(transaction);
-        if let Some(paid) = self.winner(only).await {
-            return Ok(Settled::Paid(paid));
-        }
-        self.refuse_slashed(&transaction.body.outputs).await?;
-        observer.sending(transaction);
-        // Allow the transaction's own fee, however high: the signer has seen and accepted it.
-        self.settle(transaction, only, transaction.body.fee(), wait).await
-    }
-}
-
 impl Wallet {
     /// Returns the unfinished payments, oldest first, after asking the node for their receipts.
     ///
@@ -151,7 +80,7 @@ impl Wallet {
     }
 
     /// Gives up an unfinished payment, so that an equal order may use other coins. If a node has
-    /// kept the transaction, both can become final; [`cancel`](Self::cancel) rules that out. A
+    /// kept the transaction, both can become final unless they share an id coin; [`cancel`](Self::cancel) rules that out. A
     /// payment that is final keeps its id.
     ///
     /// # Errors
@@ -174,7 +103,8 @@ impl Wallet {
     }
 
     /// Stops an unfinished payment by spending its coins back to the wallet. Returns the final
-    /// transaction that rules it out, or `None` if that had happened before. Its id is free again.
+    /// transaction that rules it out, or `None` if that had happened before. From rule set 5 on, this closes
+    /// its id for good.
     ///
     /// # Errors
     /// [`Error::AlreadyPaid`] if the payment is final, and [`Error::NotFinal`] if neither is proven.
@@ -184,6 +114,10 @@ impl Wallet {
             return Err(Error::input(
                 "a watch-only wallet cannot sign; use --signer or --unsigned FILE, or --forget if nobody signed",
             ));
+        }
+        if let Some(id) = self.id_to_close(txid).await? {
+            let options = Order { fee_rate, wait: wait.max(CANCEL_WAIT_MIN), ..Order::many([]) };
+            return Ok(Some(self.cancel_id(&id, &options, &mut ()).await?.txid));
         }
         let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
         let mut spender = None;
@@ -224,6 +158,9 @@ impl Wallet {
     /// # Errors
     /// As `cancel`.
     pub(crate) async fn draft_cancellation(&self, txid: Txid, fee_rate: Option<u64>) -> Result<Draft, Error> {
+        if let Some(id) = self.id_to_close(txid).await? {
+            return self.draft(&Order::cancellation(&id, &Order { fee_rate, ..Order::many([]) }), &mut ()).await;
+        }
         let attempts = self.attempts_in_doubt(txid, Duration::MAX).await?;
         let attempt = attempts.last().ok_or_else(|| Error::input(format!("{txid} can never be final as it is")))?;
         Ok(self.draft_of(vec![self.cancellation(attempt, fee_rate).await?]))
@@ -258,84 +195,23 @@ impl Wallet {
         .map_or(Ok(attempts), |paid| Err(Error::AlreadyPaid(paid.txid)))
     }
 
-    /// Returns the transaction that spends an attempt's coins back, for at least the same fee.
+    /// Returns the transaction that spends the coins of an attempt without an id coin back.
     async fn cancellation(&self, attempt: &Transaction, fee_rate: Option<u64>) -> Result<Transaction, Error> {
-        let offer = self.coins_and_prices(&[], 1).await?;
-        let payers = payers(&attempt.body);
-        let sum = attempt.body.input_sum().unwrap_or_default();
-        let signers = attempt.body.signers.iter().filter(|key| payers.contains(&Owner::from(*key))).copied().collect();
-        let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };
-        let mut body = TransactionBody {
-            inputs: attempt.body.inputs.clone(),
-            outputs: vec![back],
-            memo: CANCEL_MEMO.to_vec(),
-            signers,
-        };
-        let bytes = unsigned(body.clone()).encoded_len();
-        let before = attempt.body.fee().unwrap_or_default();
-        let fee = offer.limits.fee_at(fee_rate.unwrap_or(offer.fee_rate), bytes, 0).max(before);
-        let amount = sum.checked_sub(fee).filter(|left| left.units() >= offer.limits.dust_units);
-        body.outputs = vec![Output { amount: amount.ok_or(BuildError::Dust(Amount::ZERO))?, ..back }];
-        check_fee(&body, fee_limit(bytes, 0).max(before))?;
-        Ok(unsigned(body))
-    }
-
-    /// Sends a signed draft as [`Chain::submit`] does, and finishes its records.
-    ///
-    /// # Errors
-    /// As `Chain::submit`, or [`Error::PaidByCopy`] unless the order was drafted with
-    /// [`again`](crate::Order::again).
-    pub async fn submit(
-        &self,
-        draft: &Draft,
-        wait: Duration,
-        observer: &mut impl Observer,
-    ) -> Result<Vec<Paid>, Error> {
-        self.submit_checked(draft, false, wait, observer).await
-    }
-
-    /// Submits a draft. With `again`, a copy's payment of the same order only causes a warning.
-    pub(crate) async fn submit_checked(
-        &self,
-        draft: &Draft,
-        again: bool,
-        wait: Duration,
-        observer: &mut impl Observer,
-    ) -> Result<Vec<Paid>, Error> {
-        let mut all = Vec::new();
-        for transaction in self.chain.sendable(draft).await? {
-            let txid = transaction.txid();
-            let is_own = |record: &Record| record.is_idle() && record.has(txid);
-            let is_reserved = |record: &Record| is_own(record) && record.facts.stage == Stage::Reserved;
-            let mut open = self.journal.lock().await?;
-            if let Some(mut record) = open.take(is_reserved) {
-                record.facts.again |= again;
-                Box::pin(self.check_draft(&transaction.body, draft.remarks.request, &record, &open, observer)).await?;
-                record.facts.stage = Stage::Signed;
-                record.save(None).await?;
-            }
-            drop(open);
-            let paid = match self.chain.submit_one(transaction, wait, observer).await? {
-                Settled::Paid(paid) => paid,
-                Settled::Defeated(winner) => {
-                    self.end_defeated(self.journal.lock().await?, &winner).await?;
-                    let is_same = self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
-                    return Err(if is_same { Error::AlreadyPaid(winner.txid()) } else { rejected(txid, &winner) });
-                }
-            };
-            if paid.proven.is_some() {
-                self.journal.mark_final(txid).await?;
-                self.end_defeated(self.journal.lock().await?, &paid.body).await?;
-            }
-            let record = self.journal.lock().await?.take(is_own);
-            all.push(match record {
-                Some(record) => self.report(record, paid, observer).await?,
-                None => {
-                    observer.paid(&paid);
-                    paid
-                }
-            });
+        if has_id_coin(&attempt.body) {
+            let why = "publishes ids, and a cancellation would call them unpaid; repeat `time-cli wallet publish`";
+            return Err(Error::input(format!("{} {why}", attempt.txid())));
         }
-        Ok(all)
+        let order = Order { fee_rate, ..Order::many([]).with_memo(CANCEL_MEMO) };
+        self.racer(attempt, &order, &[], &self.coins_and_prices(&[], 1).await?)
+    }
+
+    /// Returns the id of an unfinished payment, if cancelling the payment has to close that id. Its attempts spend the
+    /// id's coin, or one of them is the id's cancellation already.
+    pub(crate) async fn id_to_close(&self, txid: Txid) -> Result<Option<String>, Error> {
+        let record = self.journal.peek().await?.take(|record| record.has(txid) && !record.is_foreign);
+        let closes = |attempt: &Transaction| has_id_coin(&attempt.body) || is_cancellation(&attempt.body);
+        Ok(record
+            .filter(|record| record.latest().into_iter().chain(record.live()).any(closes))
+            .and_then(|record| record.facts.id))
     }
 }

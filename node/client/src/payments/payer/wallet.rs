@@ -1,5 +1,6 @@
 //! The wallet: its keys, addresses and money.
 
+use super::ids::Regime;
 use super::keys::{Keyring, Signer};
 use super::queue::Queue;
 use crate::chain::balance_cache::Recheck;
@@ -10,7 +11,7 @@ use crate::payments::journal::Journal;
 use crate::rpc::Survey;
 use crate::{Address, Balance, Chain, Error, Order, Remedy};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -25,6 +26,7 @@ pub struct Wallet {
     pub(crate) counter: Counter,
     pub(crate) journal: Journal,
     pub(super) queue: Queue,
+    pub(super) regime: Mutex<Regime>,
     /// The value of `--keystore`, for the hints about drafts.
     pub(crate) keystore: Option<String>,
     #[cfg(not(target_family = "wasm"))]
@@ -34,7 +36,7 @@ pub struct Wallet {
 impl Wallet {
     /// Returns a wallet with exactly these keys.
     ///
-    /// All processes that use the keys should name the same `state` directory. Without one, ids,
+    /// All processes that use the keys should name the same `state` directory. Without one, receipts of ids,
     /// reservations and unfinished payments are forgotten when the wallet is dropped.
     ///
     /// # Errors
@@ -45,6 +47,7 @@ impl Wallet {
 
     /// Returns a wallet without secrets. Its first `in_use` keys have been handed out as addresses.
     /// It shows money and makes [drafts](Self::draft), and pays only [with a signer](Self::with_signer).
+    /// Orders with an id need its [key](Self::with_id_key).
     ///
     /// # Errors
     /// As [`new`](Self::new).
@@ -87,6 +90,7 @@ impl Wallet {
             chain,
             keys,
             queue: Queue::default(),
+            regime: Mutex::new(Regime::Journal),
             keystore: None,
             #[cfg(not(target_family = "wasm"))]
             _temporary: temporary,
@@ -117,7 +121,7 @@ impl Wallet {
     }
 
     /// Returns whether a known key of the wallet pays in a transaction.
-    pub(super) fn is_own(&self, body: &TransactionBody) -> bool {
+    pub(crate) fn is_own(&self, body: &TransactionBody) -> bool {
         payers(body).iter().any(|payer| self.keys.has(payer))
     }
 
@@ -298,14 +302,6 @@ impl Wallet {
             Some(payer) => return Ok(Order::refund(txid, *payer, amount, received, proven.time_ms)),
         };
         Err(Error::input(format!("cannot refund {txid}: {problem}")))
-    }
-
-    /// Returns the transaction that has paid an equal list, if the order's own id has not.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) async fn equal_list(&self, order: &Order) -> Result<Option<Txid>, Error> {
-        let (Some(id), Some(topic)) = (&order.id, order.topic()) else { return Ok(None) };
-        let open = self.journal.peek().await?;
-        if open.payment_of_id(id).await?.is_some() { Ok(None) } else { open.payment_of(&topic).await }
     }
 
     /// Makes the wallet's payments on other networks count on this one, after a relaunch. Their ids

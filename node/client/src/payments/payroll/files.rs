@@ -2,219 +2,234 @@
 //!
 //! | name | content |
 //! |---|---|
-//! | `rows.json` | the id and the rows |
-//! | `stopped` | empty. If it exists, no further part is paid |
-//! | `drafts/TXID.json` | the transactions of the `--unsigned` file that begins with `TXID`, each with its part |
+//! | `list.json` | the id, and the rows as they were last given |
+//! | `ended` | empty. If it exists, each of those rows is paid or cancelled |
+//! | `drafts/TXID.json` | the transactions of the file that begins with `TXID`, each with its position |
 //! | `drafts/TXID.recorded` | empty. The drafted transaction has entered the journal, which has decided about it since |
+//! | `rows.json` | the rows of versions up to 0.7.0. `list.json` replaces it, and those versions then refuse the id |
+//! | `stopped` | empty. One of those versions has ruled the unpaid rows out |
 //!
-//! The lock is `lists/HASH.lock`, so that it outlasts the removal of a cancelled list.
+//! The lock is `lists/HASH.lock`.
 
-use super::{Payroll, Row};
+use super::Row;
 use crate::codec::{digest, from_hex};
 use crate::error::PAID_CONTENT;
-use crate::host::Claim;
-use crate::keys::{create_private_directory, replace_private};
+use crate::host::{Claim, Host};
+use crate::keys::PAYEES_MAX;
 use crate::{Error, Wallet};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeSet;
-use std::io::ErrorKind;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
 const LISTS: &str = "lists";
-const ROWS: &str = "rows.json";
-const STOPPED: &str = "stopped";
+const LIST: &str = "list.json";
+const ENDED: &str = "ended";
 const DRAFTS: &str = "drafts";
+const OLD_ROWS: &str = "rows.json";
+const STOPPED: &str = "stopped";
 
+/// The content of `list.json`.
 #[derive(Serialize, Deserialize)]
-struct StoredRows {
-    id: String,
-    rows: Vec<Row>,
+pub(super) struct Saved {
+    pub(super) id: String,
+    pub(super) rows: Vec<Row>,
+    /// Number of parts into which a version up to 0.7.0 has cut the list. Each had an id of its own.
+    #[serde(default)]
+    pub(super) old_parts: usize,
 }
 
-impl StoredRows {
-    fn text(&self) -> Result<String, Error> {
-        serde_json::to_string(self).map_err(|_| Error::internal("a list has no JSON"))
-    }
+/// The use of a list's files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// Nothing is locked or written, so another process may be paying the list.
+    Read,
+    Write,
 }
 
-/// The transactions of one file, each with the number of its part.
-pub(super) type Drafted = Vec<(usize, Transaction)>;
-
-/// The files of a list on which only this process works.
+/// The files of one list.
 pub(crate) struct ListFiles<'a> {
     pub(super) wallet: &'a Wallet,
+    pub(super) id: String,
     directory: PathBuf,
-    _lock: Box<dyn Claim>,
+    /// `None` for [`Access::Read`].
+    pub(super) lock: Option<Box<dyn Claim>>,
 }
 
-/// Reads a file that may be larger than the host allows.
-fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
-    match std::fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| Error::malformed(path, PAID_CONTENT)),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Error::io("read", path)(error)),
+async fn read_json<T: DeserializeOwned>(host: &dyn Host, path: PathBuf) -> Result<Option<T>, Error> {
+    let text = host.read(path.clone()).await?;
+    text.map(|text| serde_json::from_str(&text).map_err(|_| Error::malformed(&path, PAID_CONTENT))).transpose()
+}
+
+async fn read_saved(host: &dyn Host, directory: &Path) -> Result<Option<Saved>, Error> {
+    if let Some(saved) = read_json(host, directory.join(LIST)).await? {
+        return Ok(Some(saved));
     }
+    Ok(read_json(host, directory.join(OLD_ROWS)).await?.map(|old: Saved| {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        old.rows.iter().for_each(|row| *counts.entry(&row.memo).or_default() += 1);
+        Saved { old_parts: counts.values().map(|count| count.div_ceil(PAYEES_MAX)).sum(), ..old }
+    }))
 }
 
-fn exists(path: &Path) -> Result<bool, Error> {
-    path.try_exists().map_err(Error::io("read", path))
+/// Returns the directories of all lists of the wallet, each with the names in it.
+async fn all_lists(host: &dyn Host, journals: &[PathBuf]) -> Result<Vec<(PathBuf, Vec<String>)>, Error> {
+    let mut lists = Vec::new();
+    for shelf in journals.iter().map(|journal| journal.join(LISTS)) {
+        for name in host.list(shelf.clone()).await?.iter().filter(|name| !name.contains('.')) {
+            lists.push((shelf.join(name), host.list(shelf.join(name)).await?));
+        }
+    }
+    Ok(lists)
 }
 
-/// Returns the directories that may hold the wallet's lists. New lists go into the first.
-async fn shelves(wallet: &Wallet) -> Result<Vec<PathBuf>, Error> {
-    Ok(wallet.journal.directories().await?.into_iter().map(|(directory, _)| directory.join(LISTS)).collect())
+async fn journals(wallet: &Wallet) -> Result<Vec<PathBuf>, Error> {
+    Ok(wallet.journal.directories().await?.into_iter().map(|(directory, _)| directory).collect())
+}
+
+fn has(names: &[String], wanted: &[&str]) -> bool {
+    names.iter().any(|name| wanted.contains(&name.as_str()))
 }
 
 /// Copies the lists of a replaced wallet's journal into that of its heir, which may then pay their rest.
-pub(crate) fn inherit_lists(old: &Path, new: &Path) -> Result<(), Error> {
-    let shelf = old.join(LISTS);
-    if !exists(&shelf)? {
-        return Ok(());
-    }
-    for entry in shelf.read_dir().map_err(Error::io("read", &shelf))? {
-        let name = entry.map_err(Error::io("read", &shelf))?.file_name();
-        let (from, to) = (shelf.join(&name), new.join(LISTS).join(&name));
-        if !from.is_dir() {
-            continue;
-        }
-        let Some(stored) = read_json::<StoredRows>(&from.join(ROWS))? else { continue };
-        let is_stopped = exists(&from.join(STOPPED))?;
+pub(crate) async fn inherit_lists(host: &dyn Host, old: &Path, new: &Path) -> Result<(), Error> {
+    for (from, names) in all_lists(host, &[old.to_owned()]).await? {
+        let Some(saved) = read_saved(host, &from).await? else { continue };
         // Only the old wallet can find out which parts of a signed file were submitted elsewhere.
-        if !is_stopped && exists(&from.join(DRAFTS))? {
+        if !has(&names, &[ENDED, STOPPED]) && !host.list(from.join(DRAFTS)).await?.is_empty() {
             return Err(Error::Limit(format!(
                 "the old wallet has drafted the list {:?} for offline signing; `cancel --id` must stop that first",
-                stored.id
+                saved.id
             )));
         }
-        create_private_directory(&to).map_err(Error::io("create", &to))?;
-        if is_stopped {
-            replace_private(&to.join(STOPPED), b"")?;
+        let to = new.join(LISTS).join(from.file_name().unwrap_or_default());
+        if has(&names, &[STOPPED]) {
+            host.write(to.join(STOPPED), String::new()).await?;
         }
-        if !exists(&to.join(ROWS))? {
-            replace_private(&to.join(ROWS), stored.text()?.as_bytes())?;
+        if read_saved(host, &to).await?.is_none() {
+            host.write(to.join(LIST), json!(saved).to_string()).await?;
         }
     }
     Ok(())
 }
 
 impl<'a> ListFiles<'a> {
-    async fn lock(wallet: &'a Wallet, directory: PathBuf) -> Result<Self, Error> {
-        let lock = wallet.chain().host().claim(directory.with_extension("lock"), true).await?;
-        let busy = || Error::Limit("another process is working on this list; repeat this when it has ended".to_owned());
-        Ok(Self { wallet, directory, _lock: lock.ok_or_else(busy)? })
+    /// Returns the files of the list with this id, which may be new.
+    pub(crate) async fn of(wallet: &'a Wallet, id: &str, access: Access) -> Result<Self, Error> {
+        let host = wallet.chain().host();
+        let place = |journal: &Path| journal.join(LISTS).join(digest(&id));
+        let mut directory = place(&wallet.journal.directory());
+        for journal in journals(wallet).await?.iter().rev() {
+            if has(&host.list(place(journal)).await?, &[LIST, OLD_ROWS]) {
+                directory = place(journal);
+            }
+        }
+        let mut lock = None;
+        if access == Access::Write {
+            let busy = "another process is working on this list; repeat this when it has ended";
+            lock =
+                Some(host.claim(directory.with_extension("lock"), true).await?.ok_or(Error::Limit(busy.to_owned()))?);
+        }
+        Ok(Self { wallet, id: id.to_owned(), directory, lock })
     }
 
-    /// Returns the files of the list with this id, if its rows are saved.
-    pub(crate) async fn find(wallet: &'a Wallet, id: &str) -> Result<Option<Self>, Error> {
-        for directory in shelves(wallet).await?.iter().map(|shelf| shelf.join(digest(&id))) {
-            if exists(&directory.join(ROWS))? {
-                return Self::lock(wallet, directory).await.map(Some);
+    /// Returns the ids of the saved lists, or only of those that are not known to have ended.
+    pub(crate) async fn ids(wallet: &Wallet, only_open: bool) -> Result<BTreeSet<String>, Error> {
+        let host = wallet.chain().host();
+        let mut ids = BTreeSet::new();
+        for (directory, names) in all_lists(host, &journals(wallet).await?).await? {
+            if !(only_open && has(&names, &[ENDED, STOPPED])) {
+                ids.extend(read_saved(host, &directory).await?.map(|saved| saved.id));
+            }
+        }
+        Ok(ids)
+    }
+
+    /// Returns the id of the list for which a file that begins with this transaction was drafted here.
+    pub(crate) async fn id_of_draft(wallet: &Wallet, first: Txid) -> Result<Option<String>, Error> {
+        let host = wallet.chain().host();
+        for (directory, names) in all_lists(host, &journals(wallet).await?).await? {
+            if has(&names, &[DRAFTS]) && host.list(directory.join(DRAFTS)).await?.contains(&format!("{first}.json")) {
+                return Ok(read_saved(host, &directory).await?.map(|saved| saved.id));
             }
         }
         Ok(None)
     }
 
-    /// Returns the files of a list that may be new.
-    pub(crate) async fn of(wallet: &'a Wallet, id: &str) -> Result<Self, Error> {
-        match Self::find(wallet, id).await? {
-            Some(files) => Ok(files),
-            None => Self::lock(wallet, wallet.journal.directory().join(LISTS).join(digest(&id))).await,
+    fn host(&self) -> &dyn Host {
+        self.wallet.chain().host()
+    }
+
+    async fn has(&self, wanted: &[&str]) -> Result<bool, Error> {
+        Ok(has(&self.host().list(self.directory.clone()).await?, wanted))
+    }
+
+    /// Returns whether the rows of a list with this id are saved.
+    pub(crate) async fn exist(&self) -> Result<bool, Error> {
+        self.has(&[LIST, OLD_ROWS]).await
+    }
+
+    pub(super) async fn saved(&self) -> Result<Option<Saved>, Error> {
+        read_saved(self.host(), &self.directory).await
+    }
+
+    pub(super) async fn save(&self, saved: &Saved) -> Result<(), Error> {
+        let text = serde_json::to_string(saved).map_err(|_| Error::internal("a list has no JSON"))?;
+        self.host().remove(self.directory.join(ENDED)).await?;
+        self.host().write(self.directory.join(LIST), text).await?;
+        self.host().remove(self.directory.join(OLD_ROWS)).await
+    }
+
+    pub(super) async fn was_stopped(&self) -> Result<bool, Error> {
+        self.has(&[STOPPED]).await
+    }
+
+    /// Notes that each row is paid or cancelled, so that no drafted transaction matters any more.
+    pub(super) async fn end(&self) -> Result<(), Error> {
+        if self.lock.is_none() || self.has(&[ENDED]).await? {
+            return Ok(());
         }
-    }
-
-    /// Returns the files of the unfinished list for which a file that begins with this transaction was drafted.
-    pub(crate) async fn of_draft(wallet: &'a Wallet, first: Txid) -> Result<Option<Self>, Error> {
-        for shelf in shelves(wallet).await? {
-            for name in wallet.chain().host().list(shelf.clone()).await?.iter().filter(|name| !name.contains('.')) {
-                if exists(&shelf.join(name).join(DRAFTS).join(format!("{first}.json")))? {
-                    return Self::lock(wallet, shelf.join(name)).await.map(Some);
-                }
-            }
+        let drafts = self.directory.join(DRAFTS);
+        for name in self.host().list(drafts.clone()).await? {
+            self.host().remove(drafts.join(name)).await?;
         }
-        Ok(None)
+        self.host().write(self.directory.join(ENDED), String::new()).await
     }
 
-    async fn write(&self, path: PathBuf, text: String) -> Result<(), Error> {
-        self.wallet.chain().host().write(path, text).await
-    }
-
-    pub(crate) fn payroll(&self) -> Result<Option<Payroll>, Error> {
-        Ok(read_json(&self.directory.join(ROWS))?.map(|StoredRows { id, rows }| Payroll::new(&id, rows)))
-    }
-
-    pub(super) async fn save(&self, payroll: &Payroll) -> Result<(), Error> {
-        // A kill while a cancelled list was removed may have left files, which are not of this one.
-        self.remove_directory(&self.directory)?;
-        let stored = StoredRows { id: payroll.id.clone(), rows: payroll.rows.clone() };
-        self.write(self.directory.join(ROWS), stored.text()?).await
-    }
-
-    pub(crate) fn is_stopped(&self) -> Result<bool, Error> {
-        exists(&self.directory.join(STOPPED))
-    }
-
-    pub(crate) async fn stop(&self) -> Result<(), Error> {
-        self.write(self.directory.join(STOPPED), String::new()).await
-    }
-
-    /// Frees the id of a list of which no part can ever be final.
-    pub(crate) async fn remove(&self) -> Result<(), Error> {
-        self.wallet.chain().host().remove(self.directory.join(ROWS)).await?;
-        self.remove_directory(&self.directory)
-    }
-
-    pub(super) fn remove_drafts(&self) -> Result<(), Error> {
-        self.remove_directory(&self.directory.join(DRAFTS))
-    }
-
-    fn remove_directory(&self, directory: &Path) -> Result<(), Error> {
-        match std::fs::remove_dir_all(directory) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::io("remove", &self.directory)(error)),
-            _ => Ok(()),
-        }
-    }
-
-    /// Saves the transactions of a file. Only then may that be written.
-    pub(crate) async fn save_draft(&self, drafted: &[(usize, Transaction)]) -> Result<(), Error> {
-        let Some((_, first)) = drafted.first() else { return Ok(()) };
+    /// Saves the transactions of a file. Only then may that be written or sent.
+    pub(super) async fn save_draft(&self, transactions: &[Transaction]) -> Result<(), Error> {
+        let Some(first) = transactions.first() else { return Ok(()) };
         let path = self.directory.join(DRAFTS).join(format!("{}.json", first.txid()));
         // An earlier file may begin alike and go on with other coins, and may have been signed.
-        let mut stored: Vec<(usize, String)> = read_json(&path)?.unwrap_or_default();
-        let known: BTreeSet<String> = stored.iter().map(|(_, text)| text.clone()).collect();
-        let added = drafted.iter().map(|(part, transaction)| (*part, hex::encode(encode(transaction))));
-        stored.extend(added.filter(|(_, text)| !known.contains(text)));
-        self.write(path, json!(stored).to_string()).await
+        let mut stored: Vec<(usize, String)> = read_json(self.host(), path.clone()).await?.unwrap_or_default();
+        let known: BTreeSet<Txid> =
+            stored.iter().filter_map(|(_, text)| from_hex(text)).map(|it: Transaction| it.txid()).collect();
+        let added = (0..).zip(transactions).filter(|(_, transaction)| !known.contains(&transaction.txid()));
+        stored.extend(added.map(|(at, transaction)| (at, hex::encode(encode(transaction)))));
+        self.host().write(path, json!(stored).to_string()).await
     }
 
-    pub(super) async fn drafts(&self) -> Result<Vec<Drafted>, Error> {
+    /// Returns the drafted transactions that spend the change of another, and have not entered the journal yet.
+    pub(super) async fn successors(&self) -> Result<Vec<Transaction>, Error> {
         let directory = self.directory.join(DRAFTS);
-        let mut drafts = Vec::new();
-        for name in self.wallet.chain().host().list(directory.clone()).await? {
-            let path = directory.join(&name);
-            if name.starts_with('.') || path.extension().is_none_or(|ending| ending != "json") {
-                continue;
+        let names = BTreeSet::from_iter(self.host().list(directory.clone()).await?);
+        let mut successors = Vec::new();
+        for name in names.iter().filter(|name| !name.starts_with('.') && name.ends_with(".json")) {
+            let path = directory.join(name);
+            let stored: Vec<(usize, String)> = read_json(self.host(), path.clone()).await?.unwrap_or_default();
+            for (_, text) in stored.iter().skip(1) {
+                successors.push(from_hex::<Transaction>(text).ok_or_else(|| Error::malformed(&path, PAID_CONTENT))?);
             }
-            let stored: Vec<(usize, String)> = read_json(&path)?.unwrap_or_default();
-            let drafted: Option<Drafted> = stored.iter().map(|(part, text)| Some((*part, from_hex(text)?))).collect();
-            drafts.push(drafted.ok_or_else(|| Error::malformed(&path, PAID_CONTENT))?);
         }
-        Ok(drafts)
-    }
-
-    fn recorded(&self, txid: Txid) -> PathBuf {
-        self.directory.join(DRAFTS).join(format!("{txid}.recorded"))
-    }
-
-    pub(super) fn is_recorded(&self, txid: Txid) -> Result<bool, Error> {
-        exists(&self.recorded(txid))
+        successors.retain(|transaction| !names.contains(&format!("{}.recorded", transaction.txid())));
+        Ok(successors)
     }
 
     pub(super) async fn mark_recorded(&self, txid: Txid) -> Result<(), Error> {
-        self.write(self.recorded(txid), String::new()).await
+        self.host().write(self.directory.join(DRAFTS).join(format!("{txid}.recorded")), String::new()).await
     }
 }

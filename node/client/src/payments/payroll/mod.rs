@@ -1,184 +1,125 @@
-//! Pays a list that needs several transactions exactly once.
+//! Pays a list as many payments with ids.
 //!
-//! A transaction has one memo and at most 255 payees. So a list is cut into *parts*, and each part is an ordinary order
-//! with an id of its own, which the journal pays once. The cut depends only on the set of rows, so a retry, a list in
-//! another order and a wallet that was restored from its phrase all arrive at the same parts.
+//! Each row has an id: its own, or else one made of the list's id, the payee, and the number of that payee's rows which
+//! were paid before it. Amount and memo are no part of it, so correcting them makes no new id. A transaction, or *part*,
+//! pays up to 200 rows with one memo, and spends their coins. The first also spends the coin of the list's id.
 //!
 //! ```text
-//! "wages"              "wages [list part 2 of 3]"    "wages [list part 3 of 3]"
-//! 255 rows, change ──▶ 255 rows, change ───────────▶ 90 rows, change
+//! money, "wages", rows 1 to 200 ──▶ change, rows 201 to 400 ──▶ change, rows 401 to 490
 //! ```
 //!
-//! The first part has the list's own id, so that no other payment can take that, even with an earlier release.
-//!
-//! For offline signing, one file holds many parts. Each spends the change of the one before, so none can be final before
-//! its predecessor, and the journal needs a record only for the first unpaid one.
+//! So the state of a list is the set of its final transactions. The journal has those of this copy, and the coins lead
+//! to all others. What they have paid is struck off the rows that the user gives, and the rest is paid.
 //!
 //! # Invariants
 //!
-//! - The rows are saved before the first part is signed, and other rows under their id are refused.
-//! - A drafted transaction enters the journal before its part is paid in any other way, so both spend the same coin.
-//! - A list that was stopped pays no further part, since its unpaid rows may have gone into another list.
+//! - A part is built only after the one before is final, or spends its change. Two copies may number a payee's rows
+//!   differently, and would otherwise pay one row under two numbers.
+//! - All attempts for the next part share one record, so those without id coins share their first coin. A drafted
+//!   transaction enters that record as soon as its predecessor is final.
+//! - Nothing is paid while a paid row is changed or missing, or after a cancellation.
 //!
-//! `files` keeps a list in the state directory, `progress` follows its parts, and `copies` finds those that a copy of the
-//! wallet has paid. `paying` decides whether the rest may be paid, and `stopping` rules it out.
+//! | file | job |
+//! |---|---|
+//! | `tally` | strikes paid rows off, and names the rest |
+//! | `files` | keeps rows and drafts in the state directory |
+//! | `progress` | learns of final parts, from the journal and from the chain |
+//! | `repeats` | finds rows that were paid under another id |
+//! | `paying`, `stopping` | pay, draft or submit the rest, or rule it out |
 
-mod copies;
 mod files;
 mod paying;
 mod progress;
+mod repeats;
 mod stopping;
+mod tally;
 
-pub(crate) use files::{ListFiles, inherit_lists};
-pub(crate) use paying::sum;
+pub(crate) use files::{Access, ListFiles, inherit_lists};
+pub(crate) use paying::Quote;
 pub(crate) use progress::Progress;
-pub(crate) use stopping::{Ending, find_list, stop_list};
+pub(crate) use tally::{Tally, sum};
 
-use crate::Order;
-use crate::keys::PAYEES_MAX;
+use crate::{Error, Observer, Order, Wallet};
 use serde::{Deserialize, Serialize};
-use std::ops::Range;
+use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
 
-/// Maximum length of a list's id, in bytes. It leaves room for the number of a part.
-pub(crate) const ID_BYTES_MAX: usize = 170;
-/// The text between a list's id and the number of a part.
-const PART: &str = " [list part ";
-
-/// A payment in a list. The order of the fields decides the parts, so it must never change.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Row {
-    pub(crate) memo: String,
-    pub(crate) to: Owner,
-    pub(crate) amount: Amount,
+/// A payment in a [`List`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Row {
+    /// The payee.
+    pub to: Owner,
+    /// The amount.
+    pub amount: Amount,
+    /// A public note. Rows with different memos take different transactions.
+    pub memo: String,
+    /// The row's own id, which pays once across all lists and payments of the wallet. It needs rule set 5. Either all
+    /// rows of a list have one, or none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// The coin of that id. A wallet with new keys could not derive it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) coin: Option<Txid>,
+    /// The number by which messages name the row.
+    #[serde(default)]
+    pub(crate) line: usize,
 }
 
-/// A list, cut into parts.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Payroll {
-    pub(crate) id: String,
-    /// The sorted rows.
-    rows: Vec<Row>,
-    parts: Vec<Range<usize>>,
-}
-
-/// Returns the id of the list to which the id of a part belongs. Any other id is returned as it is.
-pub(crate) fn list_id(id: &str) -> &str {
-    let is_number = |text: &str| text.parse::<usize>().is_ok();
-    let is_count =
-        |text: &str| text.split_once(" of ").is_some_and(|(part, parts)| is_number(part) && is_number(parts));
-    match id.strip_suffix(']').and_then(|rest| rest.rsplit_once(PART)) {
-        Some((list, count)) if is_count(count) => list,
-        _ => id,
+impl Row {
+    /// Returns a row without a memo or an id of its own.
+    #[must_use]
+    pub const fn new(to: Owner, amount: Amount) -> Self {
+        Self { to, amount, memo: String::new(), id: None, coin: None, line: 0 }
     }
 }
 
-impl Payroll {
-    /// Sorts the rows, and begins a new part at each new memo, and whenever one is full.
-    pub(crate) fn new(id: &str, mut rows: Vec<Row>) -> Self {
-        rows.sort_unstable();
-        let mut parts: Vec<Range<usize>> = Vec::new();
-        for part in rows.chunk_by(|a, b| a.memo == b.memo).flat_map(|rows| rows.chunks(PAYEES_MAX)) {
-            let start = parts.last().map_or(0, |last| last.end);
-            parts.push(start..start + part.len());
+/// Many payments to make with [`Wallet::pay_list`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct List {
+    /// The caller's name for the list, as in [`Order::id`].
+    pub id: String,
+    /// The rows, in any order. Errors call the first one line 1.
+    pub rows: Vec<Row>,
+    /// As [`Order::fee_rate`].
+    pub fee_rate: Option<u64>,
+    /// As [`Order::max_fee`], for each transaction.
+    pub max_fee: Option<Amount>,
+    /// As [`Order::wait`], for each transaction. It must not be zero.
+    pub wait: Duration,
+    /// As [`Order::again`].
+    pub again: bool,
+}
+
+impl List {
+    /// Returns a list with the defaults of an [`Order`].
+    pub fn new(id: impl Into<String>, rows: Vec<Row>) -> Self {
+        let Order { fee_rate, max_fee, wait, again, .. } = Order::many([]);
+        Self { id: id.into(), rows, fee_rate, max_fee, wait, again }
+    }
+}
+
+impl Wallet {
+    /// Pays the rows of a list that are not paid yet, and returns the txid of each row once all receipts are checked.
+    ///
+    /// After any error, repeat the call. Its unpaid rows may be corrected, added or removed.
+    ///
+    /// # Errors
+    /// As [`pay`](Self::pay), for the rows that are still unpaid. A paid row has changed, the list was cancelled, or
+    /// the wallet has paid one of its rows with a memo under another id.
+    pub async fn pay_list(&self, list: &List, observer: &mut impl Observer) -> Result<Vec<Txid>, Error> {
+        let List { fee_rate, max_fee, wait, again, .. } = *list;
+        if wait.is_zero() {
+            return Err(Error::input("a list must wait, since each of its transactions needs the one before"));
         }
-        Self { id: id.to_owned(), rows, parts }
-    }
-
-    pub(crate) const fn part_count(&self) -> usize {
-        self.parts.len()
-    }
-
-    pub(crate) const fn row_count(&self) -> usize {
-        self.rows.len()
-    }
-
-    pub(crate) fn rows(&self, part: usize) -> &[Row] {
-        self.parts.get(part).and_then(|range| self.rows.get(range.clone())).unwrap_or_default()
-    }
-
-    pub(crate) fn part_id(&self, part: usize) -> String {
-        if part == 0 { self.id.clone() } else { format!("{}{PART}{} of {}]", self.id, part + 1, self.part_count()) }
-    }
-
-    /// Returns the order of a part, with the fees and the waiting time of `options`.
-    pub(crate) fn order(&self, part: usize, options: &Order) -> Order {
-        let rows = self.rows(part);
-        let outputs = Order::many(rows.iter().map(|row| (row.to, row.amount))).outputs;
-        let memo = rows.first().map(|row| row.memo.as_str()).unwrap_or_default();
-        Order { outputs, ..options.clone() }.with_id(self.part_id(part)).with_memo(memo)
-    }
-
-    /// Returns the journal's key for the contents of a part.
-    pub(crate) fn key(&self, part: usize) -> String {
-        self.order(part, &Order::many([])).key()
-    }
-
-    /// Returns the part of each row of the list, in the order in which the rows were given.
-    pub(crate) fn parts_of(&self, given: &[Row]) -> Vec<usize> {
-        let mut sorted: Vec<(&Row, usize)> = given.iter().zip(0..).collect();
-        sorted.sort_unstable();
-        let parts = self.parts.iter().enumerate().flat_map(|(part, range)| range.clone().map(move |_| part));
-        let mut placed: Vec<(usize, usize)> = sorted.into_iter().map(|(_, place)| place).zip(parts).collect();
-        placed.sort_unstable();
-        placed.into_iter().map(|(_, part)| part).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    fn row(memo: &str, payee: u16, units: u64) -> Row {
-        let mut to = [0; 20];
-        to[..2].copy_from_slice(&payee.to_be_bytes());
-        Row { memo: memo.to_owned(), to: Owner(to), amount: Amount(units) }
-    }
-
-    /// With another cut, a restored wallet would not recognize the parts that an earlier release has paid.
-    #[test]
-    fn rows_are_cut_in_the_order_of_memo_payee_and_amount() {
-        let plain = (0..300).rev().map(|payee| row("", payee, 9_000 - u64::from(payee)));
-        let rows = [row("b", 1, 700), row("a", 2, 900), row("a", 2, 800)].into_iter().chain(plain).collect();
-        let payroll = Payroll::new("wages", rows);
-        assert_eq!(payroll.parts, [0..255, 255..300, 300..302, 302..303]);
-        assert_eq!(payroll.rows(1)[0], row("", 255, 8_745));
-        assert_eq!(payroll.rows(2), [row("a", 2, 800), row("a", 2, 900)]);
-        assert_eq!([0, 3].map(|part| payroll.part_id(part)), ["wages", "wages [list part 4 of 4]"]);
-    }
-
-    #[test]
-    fn the_id_of_a_part_names_its_list_and_fits_the_journal() {
-        let ids =
-            ["wages [list part 2 of 40]", "wages", "wages (part 1 of 2)", "a [list part 1 of 2] [list part 2 of 3]"];
-        assert_eq!(ids.map(list_id), ["wages", "wages", "wages (part 1 of 2)", "a [list part 1 of 2]"]);
-        let longest = format!("{}{PART}100000 of 100000]", "x".repeat(ID_BYTES_MAX));
-        Order::many([]).with_id(longest).check().unwrap();
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
-        #[test]
-        fn each_row_is_in_one_part_whatever_the_order_of_the_list(
-            drawn in prop::collection::vec(("a?", 0..3_u16, 600..602_u64), 1..1_500),
-            turn in 0..1_500_usize,
-        ) {
-            let rows: Vec<Row> = drawn.iter().map(|(memo, payee, units)| row(memo, *payee, *units)).collect();
-            let mut turned = rows.clone();
-            turned.rotate_left(turn % rows.len());
-            let payroll = Payroll::new("id", rows.clone());
-            prop_assert_eq!(&payroll, &Payroll::new("id", turned));
-            let parts = payroll.parts_of(&rows);
-            for part in 0..payroll.part_count() {
-                let mut placed = Vec::from_iter(rows.iter().zip(&parts).filter(|(_, at)| **at == part).map(|(row, _)| row.clone()));
-                placed.sort();
-                prop_assert_eq!(&placed[..], payroll.rows(part));
-                prop_assert!(placed.len() <= PAYEES_MAX && placed.iter().all(|row| row.memo == placed[0].memo));
-            }
-            prop_assert_eq!(parts.len(), rows.len());
-        }
+        let options = Order { fee_rate, max_fee, wait, again, ..Order::many([]) };
+        let rows = (1..).zip(&list.rows).map(|(line, row)| Row { line, ..row.clone() }).collect();
+        let files = ListFiles::of(self, &list.id, Access::Write).await?;
+        let mut progress = Box::pin(Progress::of(files, Some(rows))).await?;
+        Box::pin(progress.check(&options, false, observer)).await?;
+        while Box::pin(progress.pay_next(&options, observer)).await.map_err(|failure| failure.error)?.is_some() {}
+        Ok(progress.tally.rows().filter_map(|(_, txid)| txid).collect())
     }
 }

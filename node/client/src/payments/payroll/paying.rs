@@ -1,201 +1,246 @@
-//! Decides whether the rest of a list may be paid, drafted or submitted.
+//! Decides whether the rest of a list may be paid, and pays, drafts or submits it.
 
-use super::{Payroll, Progress};
-use crate::chain::used_addresses::BIRTH;
+use super::{Progress, sum};
 use crate::keys::{BuildError, Draft, SelectionError};
-use crate::payments::payer::{SALTS, Tries, refuse_id_of_other};
-use crate::text::quoted;
+use crate::payments::payer::{PayFailure, Prices, SALTS, Submission, pays_order};
 use crate::{Error, Observer, Order, Paid};
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
-pub(crate) fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
-    Amount(amounts.fold(0, |sum, amount| sum.saturating_add(amount.units())))
+/// Age at which the prices are read again. A rise of the minimum fee takes an epoch.
+const PRICES_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The cost of the unpaid rows.
+#[derive(Clone, Copy)]
+pub(crate) struct Quote {
+    pub(crate) fee: Amount,
+    pub(crate) transactions: usize,
 }
 
 impl Progress<'_> {
-    pub(crate) fn ensure_may_go_on(&self, wait: Duration) -> Result<(), Error> {
-        if self.files.is_stopped()? {
-            let id = quoted(&self.payroll.id);
-            return Err(Error::input(format!(
-                "this list was stopped, and pays no further row; `time-cli cancel --id {id}` writes out the unpaid ones"
-            )));
+    /// Takes the prices, after reading them if they are old. The caller may put them back.
+    pub(super) async fn take_prices(&mut self) -> Result<(Prices, Duration), Error> {
+        let now = self.wallet().chain().host().uptime();
+        match self.prices.take().filter(|(_, read)| now.saturating_sub(*read) < PRICES_AGE_MAX) {
+            Some(known) => Ok(known),
+            None => Ok((self.wallet().prices().await?, now)),
         }
-        if wait.is_zero() {
-            return Err(Error::input(
-                "--wait 0 does not fit this list, since each of its transactions waits for the last",
-            ));
-        }
-        Ok(())
     }
 
-    /// Checks all unpaid parts, so that a list does not stop halfway for a reason that was known. Returns their fee, or
-    /// `None` if this run has nothing to pay. `options` has the fees and the waiting time of each part.
+    /// Checks all unpaid rows, so that a list does not stop halfway for a reason that was known. Returns `None` if all
+    /// are paid. `options` has the fees and the waiting time of each part.
     pub(crate) async fn check(
         &mut self,
         options: &Order,
-        paid_by: Option<Txid>,
         is_draft: bool,
-        warn: &dyn Fn(&str),
-    ) -> Result<Option<Amount>, Error> {
+        observer: &mut impl Observer,
+    ) -> Result<Option<Quote>, Error> {
+        let quote = Box::pin(self.quote(options, is_draft, observer)).await;
+        if quote.is_err() {
+            self.wallet().journal.note_try(&self.tally.id).await;
+        }
+        quote
+    }
+
+    async fn quote(
+        &mut self,
+        options: &Order,
+        is_draft: bool,
+        observer: &mut impl Observer,
+    ) -> Result<Option<Quote>, Error> {
         let wallet = self.wallet();
-        let first = self.payroll.order(0, options);
-        let id = self.payroll.id.clone();
-        let key = first.key();
-        let Some(next) = self.next().await? else { return Ok(None) };
-        self.ensure_may_go_on(options.wait)?;
-        first.check()?;
-        Tries::of(&wallet.journal.state, wallet.home(), &id).note(&key);
-        refuse_id_of_other(wallet, &id, |other| other == key, warn).await?;
-        if self.check_copies(options, paid_by, warn).await? {
+        self.read_chain().await?;
+        self.ensure_rows_fit()?;
+        if self.tally.unpaid_count() == 0 {
             return Ok(None);
+        }
+        self.ensure_may_go_on()?;
+        let (prices, read) = self.take_prices().await?;
+        if self.tally.is_named() && !prices.has_coins {
+            return Err(Error::input("rows can have ids of their own only from rule set 5 on"));
+        }
+        match self.refuse_repeats().await {
+            Err(Error::Limit(_) | Error::AlreadyPaid(_)) if options.again => {}
+            checked => checked?.iter().for_each(|text| observer.warning(text)),
+        }
+        if wallet.regime().await?.has_old_ids() {
+            wallet.ensure_accounted(&self.probe(options), observer).await?;
         }
         if !is_draft {
             wallet.ensure_can_sign()?;
         }
-        let prices = wallet.prices().await?;
-        let mut fees = Vec::new();
-        for part in self.unpaid() {
-            fees.push(prices.fee(&self.payroll.order(part, options))?);
+        let orders = self.tally.orders(options, prices.rows_max(), self.has_begun);
+        let fees: Vec<Amount> = orders.map(|order| wallet.fee_at(&prices, &order)).collect::<Result<_, _>>()?;
+        let quote = Quote { fee: sum(fees.iter().copied()), transactions: fees.len() };
+        if options.wait.is_zero() && quote.transactions + self.fees.len() > 1 {
+            return Err(Error::input(
+                "--wait 0 does not fit this list, since each of its transactions waits for the last",
+            ));
         }
-        let fee = sum(fees.iter().copied());
         // An attempt that is under way holds money that the balance no longer shows.
-        if next.live.is_empty() {
-            let salts = Amount(SALTS.saturating_mul(fees.len() as u64));
-            let needed = sum(self.unpaid_rows().map(|row| row.amount).chain([fee, salts]));
+        if self.live.is_empty() {
+            let salts = Amount(if prices.has_coins { 0 } else { SALTS.saturating_mul(fees.len() as u64) });
+            let needed = sum(self.tally.unpaid().map(|(_, row)| row.amount).chain([quote.fee, salts]));
             let balance = wallet.balance().await?;
             let available = Amount(balance.spendable.saturating_add(balance.pending));
             if available < needed {
                 return Err(BuildError::from(SelectionError::Insufficient { needed, available }).into());
             }
         }
-        Ok(Some(fee))
+        self.prices = Some((prices, read));
+        Ok(Some(quote))
     }
 
-    /// Fails if a copy of the wallet may have paid parts. Returns whether this run only records those, for `--paid-by`.
-    async fn check_copies(
+    /// Reads the journal and the chain again after `error`. Returns that unless they show something new.
+    pub(super) async fn catch_up(&mut self, error: Error) -> Result<(), Error> {
+        if !matches!(error, Error::IdUsed { .. } | Error::AlreadyPaid(_)) {
+            return Err(error);
+        }
+        let known = self.spent.len();
+        self.read_journal().await?;
+        self.settle().await?;
+        Box::pin(self.read_chain()).await?;
+        if self.spent.len() > known { Ok(()) } else { Err(error) }
+    }
+
+    /// Pays the next part, or learns that an earlier attempt has. Returns `None` once all rows are paid.
+    pub(crate) async fn pay_next(
         &mut self,
         options: &Order,
-        paid_by: Option<Txid>,
-        warn: &dyn Fn(&str),
-    ) -> Result<bool, Error> {
-        let copied = self.copied().await?;
-        if let Some(doubt) = &copied.doubt {
-            // A restored wallet would pay the whole list again. One that was created here knows all its payments.
-            let may_be_restored = self.wallet().searched_from().await? != BIRTH;
-            let is_decided = options.again || paid_by.is_some() || self.is_saved();
-            if may_be_restored && !is_decided {
-                return Err(Error::Limit(format!(
-                    "has this wallet paid this list before it was restored? {doubt}; nothing was sent\nnext: add an \
-                     archive node to --rpc, or --again if you are sure that no row is paid"
-                )));
+        observer: &mut impl Observer,
+    ) -> Result<Option<Paid>, PayFailure> {
+        loop {
+            self.ensure_rows_fit()?;
+            if self.tally.unpaid_count() == 0 {
+                return Ok(self.end().await.map(|()| None)?);
             }
-            warn(&format!("has a copy or an earlier state of this wallet paid this? {doubt}"));
-        }
-        if let Some(first) = paid_by {
-            self.adopt(&copied, first, options).await?;
-            return Ok(true);
-        }
-        match self.describe(&copied).await? {
-            Some(text) if options.again => warn(&text),
-            Some(text) => {
-                return Err(Error::Limit(format!(
-                    "{text}; nothing was sent\nnext: if they were for this list, add --paid-by and the txid with which it \
-                     began. Only if they were for another, add --again"
-                )));
+            self.ensure_may_go_on()?;
+            self.save().await?;
+            let (prices, read) = self.take_prices().await?;
+            let order = self.tally.orders(options, prices.rows_max(), self.has_begun).next();
+            let order = order.ok_or_else(|| Error::internal("unpaid rows have no order"))?;
+            let before = self.last.take();
+            let result = self.wallet().pay_after(before.as_ref(), &order, &prices, observer).await;
+            self.prices = Some((prices, read));
+            match result {
+                Ok(paid) if paid.proven.is_none() => return Ok(Some(paid)),
+                Ok(paid) => {
+                    self.note(&paid, true);
+                    self.live.clear();
+                    if !self.due.is_empty() {
+                        self.settle().await?;
+                    }
+                    if pays_order(&paid.body) {
+                        self.last = Some(paid.clone());
+                        return Ok(Some(paid));
+                    }
+                }
+                Err(PayFailure { error, cause: None }) => self.catch_up(error).await?,
+                Err(failure) => return Err(failure),
             }
-            None => {}
         }
-        Ok(false)
     }
 
-    /// Returns the first unpaid part with its order, once the id is bound to the rows.
-    pub(crate) async fn next_order(
-        &mut self,
-        options: &Order,
-        paid_by: Option<Txid>,
-    ) -> Result<Option<(usize, Order)>, Error> {
-        let Some(next) = self.next().await? else { return Ok(None) };
-        if paid_by.is_some() {
-            // Scripts take the exit code 0 for a list that is paid.
-            return Err(Error::Limit("the payments are recorded; repeat this command without --paid-by".to_owned()));
+    /// Notes that all rows are paid. Fails if an attempt with other rows may still become final.
+    pub(crate) async fn end(&mut self) -> Result<(), Error> {
+        if let Some(txid) = self.live.last() {
+            return Err(Error::Unfinished { txid: *txid, why: "pays rows that the list no longer has".to_owned() });
         }
-        self.save().await?;
-        Ok(Some((next.part, self.payroll.order(next.part, options))))
+        let journal = &self.wallet().journal;
+        if self.has_begun {
+            // The rows may have been corrected without a further payment.
+            self.save().await?;
+        }
+        // An equal list without an id is then refused.
+        if let Some((topic, txid)) =
+            self.tally.as_one_order().and_then(|whole| whole.topic()).zip(self.fees.keys().next())
+        {
+            journal.note_topic(&topic, *txid).await?;
+        }
+        self.files.end().await?;
+        journal.flush().await;
+        Ok(())
     }
 
-    /// Ends the tries of a list whose parts are all paid.
-    pub(crate) async fn end(&self) {
-        let wallet = self.wallet();
-        wallet.journal.flush().await;
-        Tries::of(&wallet.journal.state, wallet.home(), &self.payroll.id).end();
-    }
-
-    /// Extends the draft of the first unpaid part by as many of the next as fit, and saves them all.
-    pub(crate) async fn draft_rest(
+    /// Drafts as many of the unpaid parts as fit `bytes_max`, and saves them.
+    pub(crate) async fn draft(
         &mut self,
-        order: &Order,
-        draft: &Draft,
         options: &Order,
         bytes_max: usize,
-    ) -> Result<Vec<Transaction>, Error> {
-        let mut transactions = draft.transactions().to_vec();
-        let first = transactions.first().ok_or_else(|| Error::internal("a draft is empty"))?;
-        let parts: Vec<usize> = self.unpaid().collect();
-        let orders = parts.iter().skip(1).map(|part| self.payroll.order(*part, options));
-        let successors = self.wallet().successors(order, first, orders, bytes_max).await?;
-        transactions.extend(successors);
-        self.files.save_draft(&Vec::from_iter(parts.iter().copied().zip(transactions.clone()))).await?;
-        Ok(transactions)
+        observer: &mut impl Observer,
+    ) -> Result<Draft, Error> {
+        self.save().await?;
+        let (prices, _) = self.take_prices().await?;
+        let orders = self.tally.orders(options, prices.rows_max(), self.has_begun);
+        let draft = self.wallet().draft_chain(orders, &prices, bytes_max, observer).await?;
+        self.files.save_draft(draft.transactions()).await?;
+        Ok(draft)
     }
 
-    /// Submits a signed file, and tells `on_final` of each part. Returns whether earlier tries had paid them all.
+    /// Records a final payment without id coins as a part of this list.
+    pub(crate) async fn adopt(&mut self, txid: Txid) -> Result<(), Error> {
+        self.ensure_rows_fit()?;
+        if self.fees.contains_key(&txid) {
+            return Ok(());
+        }
+        let wallet = self.wallet();
+        let id = self.tally.id.clone();
+        if let Some(live) = self.live.last() {
+            return Err(Error::Unfinished { txid: *live, why: "has the same id".to_owned() });
+        }
+        let paid = wallet.unrecorded(&id, txid).await?;
+        self.note(&paid, true);
+        if !self.tally.strays.is_empty() || !pays_order(&paid.body) {
+            return Err(Error::input(format!(
+                "{txid} is no payment of the list {id:?}: it pays other than its unpaid rows"
+            )));
+        }
+        self.save().await?;
+        wallet.journal.close_id(&id, "", &paid, true).await?;
+        wallet.journal.claim_transaction(txid).await
+    }
+
+    /// Takes note of a signed file, so that no other attempt can pay its rows beside it.
+    pub(crate) async fn expect_file(&mut self, draft: &Draft) -> Result<(), Error> {
+        let transactions = self.wallet().chain().sendable(draft).await?;
+        if transactions
+            .iter()
+            .any(|transaction| pays_order(&transaction.body) && !self.fees.contains_key(&transaction.txid()))
+        {
+            self.ensure_may_go_on()?;
+            self.files.save_draft(transactions).await?;
+            self.expect(transactions.iter().skip(1).cloned().collect());
+        }
+        Ok(())
+    }
+
+    /// Sends one transaction of such a file. Returns `None` if it was final before.
     pub(crate) async fn submit(
         &mut self,
-        draft: &Draft,
-        again: bool,
-        wait: Duration,
+        transaction: &Transaction,
+        submission: Submission<'_>,
         observer: &mut impl Observer,
-        on_final: impl Fn(&Payroll, usize, &Paid),
-    ) -> Result<bool, Error> {
-        self.ensure_may_go_on(wait)?;
-        let wallet = self.wallet();
-        let mut is_earlier = true;
-        for transaction in draft.transactions() {
-            let txid = transaction.txid();
-            let Some(next) = self.next().await? else { break };
-            let part = self.part_of(txid).ok_or_else(|| outdated(txid))?;
-            if self.payments().get(&part).is_some_and(|payment| payment.txid == txid) {
-                continue;
-            }
-            // Only an attempt in the part's record is sure to conflict with every other payment of the part.
-            if !next.live.contains(&txid) {
-                return Err(outdated(txid));
-            }
-            let one = wallet.draft_of(vec![transaction.clone()]);
-            let payments = match wallet.submit_checked(&one, again, wait, observer).await {
-                Err(Error::Rejected { .. } | Error::AlreadyPaid(_)) => return Err(outdated(txid)),
-                result => result?,
-            };
-            for paid in &payments {
-                self.note(part, paid);
-                on_final(&self.payroll, part, paid);
-            }
-            is_earlier = false;
+    ) -> Result<Option<Paid>, Error> {
+        self.settle().await?;
+        let txid = transaction.txid();
+        if self.fees.contains_key(&txid) || self.cancellations.contains_key(&txid) {
+            return Ok(None);
         }
-        if self.next().await?.is_some() {
-            let rest = "the file is paid, but not the whole list; repeat its `send-many --unsigned`";
-            return Err(Error::Limit(rest.to_owned()));
+        let paid = match Box::pin(self.wallet().submit_one(transaction, submission, observer)).await {
+            Err(error @ (Error::Rejected { .. } | Error::AlreadyPaid(_))) => {
+                return Err(Error::Limit(format!(
+                    "the file is outdated from {txid} on ({}); repeat the command that drafted it",
+                    error.without_assurance()
+                )));
+            }
+            result => result?,
+        };
+        if paid.proven.is_some() {
+            self.note(&paid, true);
+            self.live.clear();
         }
-        wallet.journal.flush().await;
-        Ok(is_earlier)
+        Ok(Some(paid))
     }
-}
-
-fn outdated(txid: Txid) -> Error {
-    Error::Limit(format!(
-        "the file is outdated from {txid} on, as when its coins were spent; repeat the list's `send-many --unsigned`"
-    ))
 }

@@ -1,101 +1,85 @@
-//! Rules out the unpaid parts of a list.
+//! Rules out the unpaid rows of a list.
 //!
-//! A part that is final cannot be taken back. So only a list without one is cancelled, and frees its id. Any other is
-//! stopped for good, and its unpaid rows are written out.
+//! Until the list has begun, one cancellation spends its own coin, which every first part needs. Afterwards it takes the
+//! coins of all unpaid rows, since any copy may have signed a part for them.
 
-use super::{ListFiles, Progress, list_id};
+use super::Progress;
 use crate::keys::Draft;
-use crate::payments::payer::HeldId;
-use crate::{Error, Wallet};
+use crate::payments::payer::Prices;
+use crate::{Error, Order};
 use timecoin_protocol::hash::Txid;
 
-/// The result of [`stop_list`].
-pub(crate) enum Ending {
-    /// The cancellation of a part awaits its signatures.
-    Drafted(Box<Draft>),
-    /// No row is paid, and the id is free.
-    Cancelled,
-    /// Some rows are paid, and the others never will be.
-    Stopped,
-}
-
-/// Returns the list that has this id, or to which the part with this id or this unfinished attempt belongs.
-pub(crate) async fn find_list<'a>(
-    wallet: &'a Wallet,
-    id: Option<&str>,
-    txid: Option<Txid>,
-) -> Result<Option<Progress<'a>>, Error> {
-    let record = wallet.journal.peek().await?.take(|record| txid.is_some_and(|txid| record.has(txid)));
-    let Some(id) = id.map(str::to_owned).or_else(|| record?.facts.id) else { return Ok(None) };
-    for id in [id.as_str(), list_id(&id)] {
-        if let Some(files) = ListFiles::find(wallet, id).await? {
-            return match Progress::of_saved(files).await {
-                // Another payment took the id before the list had signed anything.
-                Err(Error::IdInUse(taken)) if taken == id => Ok(None),
-                progress => progress.map(Some),
-            };
-        }
+impl Progress<'_> {
+    /// Returns a final cancellation of the list.
+    pub(crate) fn cancelled_by(&self) -> Option<Txid> {
+        self.cancellations.keys().next().copied()
     }
-    Ok(None)
-}
 
-/// Rules out the unpaid parts. `stop` cancels one payment, unless its cancellation is to be a draft.
-pub(crate) async fn stop_list(
-    progress: &mut Progress<'_>,
-    is_draft: bool,
-    fee_rate: Option<u64>,
-    stop: impl AsyncFn(Txid) -> Result<Option<Txid>, Error>,
-    warn: &dyn Fn(&str),
-) -> Result<Ending, Error> {
-    let wallet = progress.wallet();
-    let id = progress.payroll.id.clone();
-    let list = HeldId::new(wallet, &id, Some(&progress.payroll.key(0))).await?;
-    let mut lost_to = None;
-    // A part may win against its cancellation, and a signed file may hold its successor.
-    let held = loop {
-        let Some(next) = progress.next().await? else {
-            return Err(Error::Limit(format!(
-                "too late: all {} rows of the list are paid",
-                progress.payroll.row_count()
-            )));
-        };
-        let part_id = progress.payroll.part_id(next.part);
-        if lost_to == Some(next.part) {
-            return Err(Error::Limit(format!(
-                "{part_id:?} has become final, but its proof is missing; repeat this command"
-            )));
+    /// Returns the cancellations that are still needed.
+    fn cancellations(&self, options: &Order, prices: &Prices) -> Result<Vec<Order>, Error> {
+        let id = &self.tally.id;
+        let order = |names: &[String]| Order { part: Some(names.to_vec()), ..Order::cancellation(id, options) };
+        let needs_rows = self.has_begun && prices.has_coins;
+        let is_enough = |is_enough: &bool| *is_enough || !needs_rows;
+        if self.was_stopped || self.cancellations.values().any(is_enough) {
+            return Ok(Vec::new());
         }
-        let key = progress.payroll.key(next.part);
-        let held = if next.part > 0 { Some(HeldId::new(wallet, &part_id, Some(&key)).await?) } else { None };
-        let result = match next.latest {
-            None => Ok(()),
-            Some(txid) if next.live.is_empty() => wallet.forget(txid).await,
-            Some(txid) if !is_draft => stop(txid).await.map(drop),
-            Some(txid) => match wallet.draft_cancellation(txid, fee_rate).await {
-                Ok(draft) => {
-                    let drafted = draft.transactions().iter().map(|transaction| (next.part, transaction.clone()));
-                    progress.files.save_draft(&Vec::from_iter(drafted)).await?;
-                    return Ok(Ending::Drafted(Box::new(draft)));
+        if !needs_rows {
+            return Ok(vec![order(std::slice::from_ref(id))]);
+        }
+        let names = Vec::from_iter(self.tally.named_unpaid().map(|(.., name)| name));
+        let coins = self.wallet().id_coins(&names)?;
+        let open = names.into_iter().zip(coins).filter(|(_, coin)| !self.spent.contains(coin));
+        let mut orders =
+            Vec::from_iter(Vec::from_iter(open.map(|(name, _)| name)).chunks(prices.rows_max()).map(order));
+        // An attempt may pay rows that the list no longer has.
+        if orders.is_empty() && !self.live.is_empty() {
+            orders.push(order(&[]));
+        }
+        Ok(orders)
+    }
+
+    /// Cancels until receipts show that no unpaid row can be paid. With `draft_bytes_max`, it returns the draft of the
+    /// cancellations instead, if any are needed.
+    pub(crate) async fn stop(
+        &mut self,
+        options: &Order,
+        draft_bytes_max: Option<usize>,
+    ) -> Result<Option<Draft>, Error> {
+        let wallet = self.wallet();
+        wallet.refuse_forgotten(&self.tally.id).await?;
+        self.read_chain().await?;
+        let prices = wallet.prices().await?;
+        let mut orders = Vec::new();
+        loop {
+            if self.tally.unpaid_count() == 0 && self.live.is_empty() {
+                self.files.end().await?;
+                return Err(Error::Limit(format!(
+                    "too late: all {} rows of the list are paid",
+                    self.tally.paid_count()
+                )));
+            }
+            if orders.is_empty() {
+                orders = self.cancellations(options, &prices)?;
+                orders.reverse();
+            }
+            if let Some(bytes_max) = draft_bytes_max.filter(|_| !orders.is_empty()) {
+                let draft = wallet.draft_chain(orders.into_iter().rev(), &prices, bytes_max, &mut ()).await?;
+                return self.files.save_draft(draft.transactions()).await.map(|()| Some(draft));
+            }
+            let Some(order) = orders.pop() else { return self.files.end().await.map(|()| None) };
+            match wallet.pay_after(None, &order, &prices, &mut ()).await {
+                Ok(paid) => {
+                    self.note(&paid, true);
+                    self.settle().await?;
+                    if order.fits(&paid.body) {
+                        continue;
+                    }
                 }
-                Err(error) => Err(error),
-            },
-        };
-        match result {
-            Err(Error::AlreadyPaid(_)) => lost_to = Some(next.part),
-            other => break other.map(|()| held)?,
+                Err(failure) => self.catch_up(failure.error).await?,
+            }
+            // A part has won, which changes the rows that are left.
+            orders.clear();
         }
-    };
-    let copied = progress.copied().await?;
-    if let Some(text) = progress.describe(&copied).await? {
-        return Err(Error::Limit(format!(
-            "the unpaid rows are unknown: {text}. Record them for the list that they paid, with `send-many --paid-by`"
-        )));
     }
-    held.as_ref().unwrap_or(&list).ensure_unpaid(!progress.payments().is_empty(), warn).await?;
-    if progress.payments().is_empty() {
-        progress.files.remove().await?;
-        return Ok(Ending::Cancelled);
-    }
-    progress.files.stop().await?;
-    Ok(Ending::Stopped)
 }

@@ -1,7 +1,6 @@
-//! The column of the memos.
+//! The columns of text: memos and ids.
 
 use super::PayeesError;
-use super::column::named_column;
 use super::table::Table;
 use super::words::has_word;
 use std::collections::BTreeMap;
@@ -12,19 +11,18 @@ const MEMOS: &str = "memo memos reference references ref referenz referencia ver
 /// The memo of each line, or its defect.
 type Memos = BTreeMap<usize, Result<String, PayeesError>>;
 
-/// Returns the memos, and empties their column, whose numbers and words say nothing about the amounts.
-pub(super) fn take(table: &mut Table, name: &str) -> Result<Memos, PayeesError> {
-    let column = named_column(table, name, "--memo-column")?;
+/// Returns the cells of a column, and empties it, whose numbers and words say nothing about the amounts.
+pub(super) fn take(table: &mut Table, column: usize, what: &str) -> Memos {
     let width = table.header.as_ref().map_or(table.width_min, |header| header.width);
     let mut memos = BTreeMap::new();
     for row in &table.payments {
         let memo = match row.cell(column) {
-            _ if row.cells.len() > width => Err(row.error(
-                "the row has more cells than the titles or the other rows, so its memo is unclear; title every column, \
+            _ if row.cells.len() > width => Err(row.error(format!(
+                "the row has more cells than the titles or the other rows, so its {what} is unclear; title every column, \
                  and quote cells that contain the separator",
-            )),
+            ))),
             cell if cell.contains(char::is_control) => {
-                Err(row.error("the memo has a line break or another control character"))
+                Err(row.error(format!("the {what} has a line break or another control character")))
             }
             cell => Ok(cell.to_owned()),
         };
@@ -34,7 +32,7 @@ pub(super) fn take(table: &mut Table, name: &str) -> Result<Memos, PayeesError> 
     for row in rows.chain(&mut table.payments) {
         row.cells.get_mut(column).into_iter().for_each(String::clear);
     }
-    Ok(memos)
+    memos
 }
 
 /// Returns whether the title of a column announces memos.

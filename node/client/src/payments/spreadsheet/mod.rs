@@ -2,7 +2,7 @@
 //!
 //! A row that might be a payment is never skipped, and an amount is never guessed. `table` splits
 //! the text into cells, `column` finds the amounts with the help of `titles` and `currency`, and
-//! `number` reads them. `memos` takes a column of memos out first.
+//! `number` reads them. `memos` takes columns of text out first.
 
 mod column;
 mod currency;
@@ -15,7 +15,7 @@ mod titles;
 mod words;
 
 use crate::keys::{BuildError, read_address};
-use column::AmountColumn;
+use column::{AmountColumn, named_column};
 use number::{DECIMAL_MARKS, is_number, may_be_amount, read_amount, with_mark};
 use table::{Row, Table, is_address};
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
@@ -52,6 +52,8 @@ pub(crate) struct PayeeList {
     pub ignored_columns: Vec<String>,
     /// The line and the memo of each payee.
     pub(crate) memos: Vec<(usize, String)>,
+    /// The id of each payee, if a column is named for them.
+    pub(crate) ids: Vec<String>,
     /// The number, from 1, and the description of an ignored column whose title announces memos.
     pub(crate) ignored_memos: Option<(usize, String)>,
 }
@@ -61,6 +63,9 @@ pub(crate) struct PayeeList {
 pub(crate) struct Columns<'a> {
     pub(crate) amount: Option<&'a str>,
     pub(crate) memo: Option<&'a str>,
+    pub(crate) id: Option<&'a str>,
+    /// Returns the id that a cell stands for, or its defect.
+    pub(crate) read_id: &'a dyn Fn(&str) -> Result<String, String>,
     /// Returns the memo that a cell stands for, or its defect. The cell of a row without one is empty.
     pub(crate) read_memo: &'a dyn Fn(&str) -> Result<String, String>,
 }
@@ -83,7 +88,15 @@ pub(crate) fn read_list(
     payees_max: usize,
 ) -> Result<PayeeList, Vec<PayeesError>> {
     let mut table = Table::read(text, payees_max)?;
-    let mut memo_cells = columns.memo.map(|name| memos::take(&mut table, name)).transpose()?.unwrap_or_default();
+    let memo_column = columns.memo.map(|name| named_column(&table, name, "--memo-column")).transpose()?;
+    let id_column = columns.id.map(|name| named_column(&table, name, "--id-column")).transpose()?;
+    let mut memo_cells = memo_column.map(|column| memos::take(&mut table, column, "memo")).unwrap_or_default();
+    // An invoice's number may be both.
+    let mut id_cells = match id_column {
+        Some(_) if id_column == memo_column => memo_cells.clone(),
+        column => column.map(|column| memos::take(&mut table, column, "id")).unwrap_or_default(),
+    };
+    let mut ids = Vec::new();
     let amounts = match columns.amount {
         Some(name) => AmountColumn::named(&table, name)?,
         None => AmountColumn::find(&table)?,
@@ -123,6 +136,9 @@ pub(crate) fn read_list(
         if amount.units() < DUST_UNITS {
             return Err(row.error(BuildError::Dust(amount)));
         }
+        if let Some(id) = id_cells.remove(&row.line) {
+            ids.push((columns.read_id)(&id?).map_err(|reason| row.error(reason))?);
+        }
         Ok(Some((owner, amount, (columns.read_memo)(&cell).map_err(|reason| row.error(reason))?)))
     };
 
@@ -149,12 +165,14 @@ pub(crate) fn read_list(
         return Err(defects);
     }
     let ignored: Vec<usize> = table.data_columns().filter(|other| *other != column).collect();
-    let announced = ignored.iter().find(|other| memos::is_announced(table.title(**other)));
+    // References that serve as ids may be expected as memos too.
+    let announced = ignored.iter().chain(&id_column).find(|other| memos::is_announced(table.title(**other)));
     Ok(PayeeList {
         payees,
         amount_column: table.describe(column),
         ignored_columns: ignored.iter().map(|other| table.describe(*other)).collect(),
         memos,
+        ids,
         ignored_memos: announced.map(|other| (other + 1, table.describe(*other))),
     })
 }

@@ -6,7 +6,8 @@ use timecoin_protocol::address::address_text;
 fn checked(text: &str, column: Option<&str>) -> Result<PayeeList, Vec<PayeesError>> {
     let address = |number: usize| address_text(&Owner([number as u8; 20]), NetworkKind::Devnet);
     let parts = text.split_inclusive('@').enumerate().map(|(number, part)| part.replace('@', &address(number)));
-    let columns = Columns { amount: column, memo: None, read_memo: &|cell| Ok(cell.to_owned()) };
+    let as_it_is = &|cell: &str| Ok(cell.to_owned());
+    let columns = Columns { amount: column, memo: None, id: None, read_memo: as_it_is, read_id: as_it_is };
     read_list(&parts.collect::<String>(), NetworkKind::Devnet, columns, PAYEES_MAX)
 }
 

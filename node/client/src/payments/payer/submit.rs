@@ -1,0 +1,283 @@
+//! Sends signed drafts. Anybody may, and a wallet that does records their ids.
+
+use super::old_ids::pays_order;
+use super::step::{Observer, unfinished};
+use super::wallet::Wallet;
+use crate::chain::sending::{Settled, is_cancellation, rejected};
+use crate::keys::{Draft, has_id_coin, unsigned};
+use crate::payments::journal::{Author, Open, Record, Stage};
+use crate::payments::order::{Kind, without_change};
+use crate::{Chain, Error, Order, Paid, Remedy};
+use std::time::Duration;
+use timecoin_protocol::transaction::{Transaction, TransactionBody};
+
+/// The way to send one transaction of a draft.
+#[derive(Clone, Copy)]
+pub(crate) struct Submission<'a> {
+    pub(crate) draft: &'a Draft,
+    /// The id under which it is recorded, unless it has a record already.
+    pub(crate) id: Option<&'a str>,
+    pub(crate) is_list: bool,
+    /// Whether no transaction of the draft has been sent yet, so that the wallet's spends are to be accounted for.
+    pub(crate) is_first: bool,
+    pub(crate) again: bool,
+    pub(crate) wait: Duration,
+}
+
+impl Submission<'_> {
+    /// Returns the order that a transaction of the draft carries out.
+    fn order_of(&self, body: &TransactionBody) -> Order {
+        let kind = if pays_order(body) { Kind::Plain } else { Kind::Closing };
+        let order = Order { outputs: without_change(body).to_vec(), kind, again: self.again, ..Order::many([]) };
+        Order {
+            id: self.id.map(str::to_owned),
+            part: self.is_list.then(Vec::new),
+            ..order.with_memo(body.memo.clone())
+        }
+    }
+}
+
+impl Chain {
+    /// Sends the transactions of a signed draft as [`send`](Self::send) does. Repeating it is safe.
+    ///
+    /// # Errors
+    /// The draft is for another network, lacks a signature or would halt the chain, or `send` fails.
+    pub async fn submit(
+        &self,
+        draft: &Draft,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        let mut all = Vec::new();
+        for transaction in self.sendable(draft).await? {
+            let paid = match self.submit_one(transaction, wait, observer).await? {
+                Settled::Paid(paid) => paid,
+                Settled::Defeated(winner) => return Err(rejected(transaction.txid(), &winner)),
+            };
+            observer.paid(&paid);
+            all.push(paid);
+        }
+        Ok(all)
+    }
+
+    /// Returns the transactions of a draft, unless they lack a signature or would halt the chain.
+    pub(crate) async fn sendable<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
+        let transactions = self.signed_transactions(draft)?;
+        if !draft.may_halt {
+            Box::pin(self.refuse_halt(transactions)).await?;
+        }
+        Ok(transactions)
+    }
+
+    fn signed_transactions<'a>(&self, draft: &'a Draft) -> Result<&'a [Transaction], Error> {
+        let wanted = draft.genesis();
+        let genesis = self.network().genesis_hash;
+        if wanted != genesis {
+            return Err(Error::input(format!("the payment is for the network {wanted}, and the node is on {genesis}")));
+        }
+        if let Some(shortfall) = draft.shortfall() {
+            return Err(Error::usage(format!("the group's payment has {shortfall}"), Remedy::AskMember));
+        }
+        match draft.missing().first() {
+            None => Ok(draft.transactions()),
+            Some(key) => {
+                Err(Error::usage(format!("the payment lacks the signature of the key {key}"), Remedy::AddSignature))
+            }
+        }
+    }
+
+    async fn submit_one(
+        &self,
+        transaction: &Transaction,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Settled, Error> {
+        self.ensure_current()?;
+        let only = std::slice::from_ref(transaction);
+        if let Some(paid) = self.winner(only).await {
+            return Ok(Settled::Paid(paid));
+        }
+        self.refuse_slashed(&transaction.body.outputs).await?;
+        observer.sending(transaction);
+        // Allow the transaction's own fee, however high: the signer has seen and accepted it.
+        self.settle(transaction, only, transaction.body.fee(), wait).await
+    }
+}
+
+impl Wallet {
+    /// Sends a signed draft as [`Chain::submit`] does, and records its id.
+    ///
+    /// # Errors
+    /// As `Chain::submit` and [`pay`](Self::pay).
+    pub async fn submit(
+        &self,
+        draft: &Draft,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        self.submit_checked(draft, false, wait, observer).await
+    }
+
+    /// Returns the id that a draft names, if it is one of this wallet, and the coins do not contradict it.
+    pub(crate) fn id_of<'a>(&self, draft: &'a Draft) -> Option<&'a str> {
+        let id = draft.remarks.id.as_deref().filter(|id| crate::payments::order::is_id(id))?;
+        let is_for_id = |(at, transaction): (usize, &Transaction)| {
+            let names = draft.remarks.coins.get(at).map_or(&[][..], Vec::as_slice);
+            let is_named = self.keys.id_key.is_some_and(|key| key.explains(&transaction.body, names));
+            let is_proven = is_named && (draft.remarks.is_list || names == [id]);
+            self.is_own(&transaction.body) && (is_proven || !has_id_coin(&transaction.body))
+        };
+        draft.transactions().iter().enumerate().all(is_for_id).then_some(id)
+    }
+
+    /// Submits a draft. `again` means what it does for an [`Order`].
+    pub(crate) async fn submit_checked(
+        &self,
+        draft: &Draft,
+        again: bool,
+        wait: Duration,
+        observer: &mut impl Observer,
+    ) -> Result<Vec<Paid>, Error> {
+        let transactions = self.chain.sendable(draft).await?;
+        let is_list = draft.remarks.is_list;
+        let mut submission = Submission { draft, id: self.id_of(draft), is_list, is_first: true, again, wait };
+        let mut is_own_file = false;
+        let mut all = Vec::new();
+        for transaction in transactions {
+            let paid = Box::pin(self.submit_one(transaction, submission, observer)).await?;
+            // The later transactions of a sweep or a publication have no record.
+            match self.journal.peek().await?.author(paid.txid).await? {
+                Author::Journal => is_own_file = true,
+                _ if is_own_file => self.journal.accept(paid.txid).await?,
+                _ => {}
+            }
+            submission.is_first = false;
+            all.push(paid);
+        }
+        Ok(all)
+    }
+
+    pub(crate) async fn submit_one(
+        &self,
+        transaction: &Transaction,
+        submission: Submission<'_>,
+        observer: &mut impl Observer,
+    ) -> Result<Paid, Error> {
+        let txid = transaction.txid();
+        let is_own = |record: &Record| record.is_idle() && record.has(txid);
+        let mut open = self.journal.lock().await?;
+        let record = match open.take(is_own) {
+            Some(record) => Some(record).filter(|record| record.facts.stage == Stage::Reserved),
+            None => self.record_for(transaction, submission, &mut open).await?,
+        };
+        if let Some(mut record) = record {
+            record.facts.again |= submission.again;
+            match Box::pin(self.check_file(transaction, submission, &record, &open, observer)).await {
+                Err(error) if self.chain.winner(std::slice::from_ref(transaction)).await.is_none() => {
+                    // Another attempt has paid the order, and the node will say so.
+                    if self.chain.winner(record.live()).await.is_none() {
+                        return Err(error);
+                    }
+                }
+                _ => {}
+            }
+            record.facts.stage = Stage::Signed;
+            let attempt = (!record.has(txid)).then(|| unsigned(transaction.body.clone()));
+            open.save(&mut record, attempt).await?;
+        }
+        drop(open);
+        let paid = match self.chain.submit_one(transaction, submission.wait, observer).await? {
+            Settled::Paid(paid) => paid,
+            Settled::Defeated(winner) => {
+                self.end_defeated(self.journal.lock().await?, &winner).await?;
+                let is_same = self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
+                return Err(match is_same {
+                    true if is_cancellation(&winner) => Error::Cancelled(winner.txid()),
+                    true => Error::AlreadyPaid(winner.txid()),
+                    false => rejected(txid, &winner),
+                });
+            }
+        };
+        if paid.proven.is_some() {
+            self.journal.mark_final(txid).await?;
+            self.end_defeated(self.journal.lock().await?, &paid.body).await?;
+        }
+        let record = self.journal.lock().await?.take(is_own);
+        match record {
+            Some(record) => self.report(record, paid, observer).await,
+            None => {
+                observer.paid(&paid);
+                Ok(paid)
+            }
+        }
+    }
+
+    /// Returns the record that a transaction from another copy of the wallet is to enter, if it needs one. Fails if its
+    /// id is used, or if an attempt from here could pay that id beside it.
+    async fn record_for(
+        &self,
+        transaction: &Transaction,
+        submission: Submission<'_>,
+        open: &mut Open<'_>,
+    ) -> Result<Option<Record>, Error> {
+        let Some(id) = submission.id else { return Ok(None) };
+        let txid = transaction.txid();
+        if matches!(open.author(txid).await?, Author::Journal) && !open.has_lost(txid).await? {
+            return Ok(None);
+        }
+        let order = submission.order_of(&transaction.body);
+        // The network judges the later parts of a list, by their rows' coins.
+        if let Some(done) = open.payment_of_id(id).await?
+            && !(submission.is_list && has_id_coin(&transaction.body))
+        {
+            return match done.paid {
+                paid if paid.txid == txid => Ok(None),
+                paid if is_cancellation(&paid.body) => Err(Error::Cancelled(paid.txid)),
+                paid => Err(Error::AlreadyPaid(paid.txid)),
+            };
+        }
+        let Some(mut record) = open.take(|record| record.has_id_of(&order)) else {
+            let mut record = open.begin(&order.key());
+            record.assign(&order);
+            record.facts.tried_ms = self.chain.now_ms();
+            return Ok(Some(record));
+        };
+        let has_coins = record.live().iter().chain([transaction]).all(|attempt| has_id_coin(&attempt.body));
+        let first_coin = transaction.body.outpoints().next().copied();
+        let conflicts = has_coins || record.anchor().is_none_or(|anchor| Some(anchor) == first_coin);
+        let is_equal = submission.is_list || order.kind == Kind::Closing || record.facts.key == order.key();
+        if !record.is_idle() || !conflicts || !is_equal {
+            return Err(unfinished(&record, "has the id of this file"));
+        }
+        record.facts.is_part |= submission.is_list;
+        Ok(Some(record))
+    }
+
+    /// Fails if the order of a file may have been paid in another way while the file was away.
+    async fn check_file(
+        &self,
+        transaction: &Transaction,
+        submission: Submission<'_>,
+        record: &Record,
+        open: &Open<'_>,
+        observer: &mut impl Observer,
+    ) -> Result<(), Error> {
+        let body = &transaction.body;
+        self.check_draft(body, submission.draft.remarks.request, record, observer).await?;
+        if !submission.is_first || record.facts.id.is_none() && !has_id_coin(body) {
+            return Ok(());
+        }
+        if !self.regime().await?.has_old_ids() {
+            return match has_id_coin(body) || submission.again {
+                true => Ok(()),
+                false => {
+                    Err(Error::input("the file lacks the coin of its id, so it could pay that twice; draft it again"))
+                }
+            };
+        }
+        let mut warnings = Vec::new();
+        let result = self.account_for_spends(&submission.order_of(body), open, Some(record), &mut warnings).await;
+        warnings.iter().for_each(|text| observer.warning(text));
+        result
+    }
+}

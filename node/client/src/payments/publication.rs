@@ -1,0 +1,120 @@
+//! Writes the ids that only the journal knows to the chain.
+//!
+//! They come from before rule set 5, from before a relaunch, or from a wallet that this one has replaced. Transactions
+//! with the memo `ids` spend their coins, so that every copy finds them used. The last one also spends a reserved coin,
+//! which ends the [rule for old ids](super::payer) for all copies.
+
+use super::order::{Kind, list_id};
+use super::payer::{Prices, Regime};
+use crate::chain::ids::PUBLICATION_MEMO;
+use crate::keys::{PUBLISHED, has_id_coin};
+use crate::safeguard::{Safeguard, is_removed};
+use crate::{Error, Observer, Order, Wallet};
+use std::collections::BTreeSet;
+use timecoin_protocol::amount::Amount;
+
+/// The transactions that a wallet still has to send.
+pub(crate) struct Publication {
+    pub(crate) orders: Vec<Order>,
+    pub(crate) prices: Prices,
+    /// Number of ids, with those of rows.
+    pub(crate) ids: usize,
+    pub(crate) fee: Amount,
+}
+
+impl Wallet {
+    /// Returns every id that the journal shows as used.
+    async fn used_ids(&self) -> Result<BTreeSet<String>, Error> {
+        let mut ids = BTreeSet::new();
+        #[cfg_attr(target_family = "wasm", expect(unused_variables, reason = "the JavaScript package has no lists"))]
+        let mut lists = BTreeSet::new();
+        let open = self.journal.peek().await?;
+        open.for_each_payment(|done, is_part| {
+            if is_part {
+                lists.insert(done.id.clone());
+            } else {
+                ids.insert(done.id);
+            }
+        })
+        .await?;
+        #[cfg(not(target_family = "wasm"))]
+        {
+            use super::payroll::{Access, ListFiles, Progress};
+            lists.extend(ListFiles::ids(self, false).await?);
+            ids.retain(|id| id == list_id(id) || !lists.contains(list_id(id)));
+            for id in lists {
+                let files = ListFiles::of(self, &id, Access::Write).await?;
+                ids.extend(Box::pin(Progress::of(files, None)).await?.used_ids());
+            }
+        }
+        Ok(ids)
+    }
+
+    /// Plans the publication. `options` has the fees and the waiting time of each transaction.
+    ///
+    /// # Errors
+    /// The network's rules have no id coins, or the journal cannot be complete.
+    pub(crate) async fn plan_publication(
+        &self,
+        options: &Order,
+        observer: &mut impl Observer,
+    ) -> Result<Publication, Error> {
+        let regime = self.regime().await?;
+        if !regime.has_coins() {
+            return Err(Error::Limit("the network has no id coins yet; repeat this under rule set 5".to_owned()));
+        }
+        self.unfinished().await?;
+        let names = Vec::from_iter(self.used_ids().await?);
+        // An attempt without its coin could become final after every copy has stopped looking for such payments.
+        for record in
+            self.journal.peek().await?.records.iter().filter(|it| it.facts.id.is_some() && it.paid().is_none())
+        {
+            if let Some(attempt) = record.live().iter().find(|it| record.is_foreign || !has_id_coin(&it.body)) {
+                return Err(Error::Unfinished { txid: attempt.txid(), why: "has an id without its coin".to_owned() });
+            }
+        }
+        let spends = self.chain().id_spends(&self.id_coins(&names)?).await?;
+        let is_open =
+            |spend: &Option<timecoin_api::IdSpend>| spend.as_ref().is_none_or(|spend| !spend.status.is_final());
+        let mut names =
+            Vec::from_iter(names.into_iter().zip(spends).filter(|(_, it)| is_open(it)).map(|(name, _)| name));
+        if is_removed(Safeguard::PublishedIds) {
+            names.clear();
+        }
+        let ids = names.len();
+        if regime == Regime::Both {
+            names.push(PUBLISHED.to_owned());
+        }
+        let prices = self.prices().await?;
+        let order = |names: &[String]| {
+            let order =
+                Order { outputs: Vec::new(), kind: Kind::Closing, part: Some(names.to_vec()), ..options.clone() };
+            Order { id: None, ..order }.with_memo(PUBLICATION_MEMO)
+        };
+        let orders = Vec::from_iter(names.chunks(prices.rows_max()).map(order));
+        match orders.first() {
+            Some(first) if regime.has_old_ids() => self.ensure_accounted(first, observer).await?,
+            Some(_) => {}
+            None => self.journal.note_published().await?,
+        }
+        let fees: Vec<Amount> = orders.iter().map(|order| self.fee_at(&prices, order)).collect::<Result<_, _>>()?;
+        Ok(Publication { fee: Amount::checked_sum(fees).unwrap_or(Amount(u64::MAX)), orders, prices, ids })
+    }
+
+    /// Sends a publication, each transaction after the one before is final.
+    pub(crate) async fn publish(&self, publication: &Publication, observer: &mut impl Observer) -> Result<(), Error> {
+        for order in &publication.orders {
+            let coins = self.id_coins(order.names())?;
+            // An attempt of an earlier plan may win first. Each of those ends its record.
+            loop {
+                let paid = self.pay_after(None, order, &publication.prices, observer).await.map_err(|it| it.error)?;
+                if crate::keys::id_coins(&paid.body).eq(coins.iter().copied()) {
+                    break;
+                }
+            }
+        }
+        self.journal.note_published().await?;
+        self.journal.flush().await;
+        Ok(())
+    }
+}
