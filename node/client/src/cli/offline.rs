@@ -284,7 +284,11 @@ impl SubmitArgs {
                 printer.reported
             ));
         }
-        result
+        // The usual hint names --again, which does not apply to a file that has lost.
+        result.map_err(|error| match error {
+            Error::AlreadyPaid(txid) => Error::Limit(format!("this was already paid by {txid}; the file pays nothing")),
+            other => other,
+        })
     }
 
     async fn submit(

@@ -26,7 +26,6 @@ impl Wallet {
     /// Returns every id that the journal shows as used.
     async fn used_ids(&self) -> Result<BTreeSet<String>, Error> {
         let mut ids = BTreeSet::new();
-        #[cfg_attr(target_family = "wasm", expect(unused_variables, reason = "the JavaScript package has no lists"))]
         let mut lists = BTreeSet::new();
         let open = self.journal.peek().await?;
         open.for_each_payment(|done, is_part| {

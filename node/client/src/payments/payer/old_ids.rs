@@ -15,6 +15,7 @@ use crate::chain::history::{Entry, Extent, Listing, PROOFS_AT_ONCE, Query, memo_
 use crate::chain::ids::{PUBLICATION_MEMO, pays_nobody};
 use crate::chain::sending::is_cancellation;
 use crate::chain::used_addresses::shown_from;
+use crate::error::missing;
 use crate::keys::{GAP, format_time, unsigned};
 use crate::payments::journal::{Author, Open, Record};
 use crate::payments::order::without_change;
@@ -46,7 +47,7 @@ struct Audit {
     /// Those that the journal lacks, newest first.
     unknown: Vec<Entry>,
     /// The reason why there may be more.
-    gap: Option<Error>,
+    gap: Option<String>,
     progress: Progress,
 }
 
@@ -79,7 +80,7 @@ impl Wallet {
         let equal = payments.iter().find(|(_, body)| body.as_ref().is_some_and(|body| order.fits(body)));
         match (equal.or(payments.first()), gap) {
             (Some((entry, _)), _) if !order.again => return Err(Error::PaidByCopy(entry.txid)),
-            (_, Some(gap)) if !order.again => return Err(Error::Unaccounted(gap.to_string())),
+            (_, Some(gap)) if !order.again => return Err(Error::Unaccounted(gap)),
             (_, gap) => warnings.extend(gap.map(|gap| format!("accepted without a check: {gap}"))),
         }
         for entry in unknown.iter().filter(|entry| entry.height.is_none_or(|height| height >= progress.next)) {
@@ -121,13 +122,15 @@ impl Wallet {
         if let Some(gap) = gap.take_if(|_| is_strict) {
             return Err(gap);
         }
+        let lack = missing(listing.known_from, listing.view.info.gaps.last());
+        let mut gap = gap.map(|_| format!("the node at {} lacks {lack}", listing.view.url));
         if from == 0 && self.is_relaunched() && born_ms < chain.genesis().time_ms {
-            gap = Some(Error::input("no node shows the payments before the relaunch"));
+            gap = Some("no node shows the payments before the relaunch".to_owned());
         }
         // The addresses in use are known from a search, and this node's older blocks may show further ones.
         let is_unsearched = shown_from(listing.view.info.first_block.0) < self.searched_from().await?;
         if is_unsearched && !is_removed(Safeguard::SearchAgain) {
-            gap.get_or_insert_with(|| Error::input("not all its addresses were searched"));
+            gap.get_or_insert_with(|| "not all its addresses were searched".to_owned());
         }
         // The window of unused addresses moves with each new one. Those that have entered it get a look at the past.
         if let Some(added) = owners.get(saved.addresses..).filter(|added| from > 0 && !added.is_empty()) {
