@@ -51,6 +51,11 @@ pub(crate) fn id_coins(body: &TransactionBody) -> impl Iterator<Item = OutPoint>
     body.outpoints().copied().filter(OutPoint::is_id)
 }
 
+/// Returns whether two transactions spend the coin of one id.
+pub(crate) fn shares_id(first: &TransactionBody, second: &TransactionBody) -> bool {
+    id_coins(first).any(|coin| id_coins(second).any(|other| other == coin))
+}
+
 /// Returns whether a transaction spends an id coin.
 pub(crate) fn has_id_coin(body: &TransactionBody) -> bool {
     id_coins(body).next().is_some()

@@ -30,7 +30,7 @@ pub(crate) use address::OwnerSet;
 pub(crate) use build::check_target;
 pub(crate) use coins::{Target, choose_all, choose_with, inputs};
 pub(crate) use draft::{OneOrder, Remarks, unsigned};
-pub(crate) use id_key::{PUBLISHED, has_id_coin, id_coins};
+pub(crate) use id_key::{PUBLISHED, has_id_coin, id_coins, shares_id};
 pub(crate) use phrase::{ACCOUNT, path_text};
 pub(crate) use request::link_parameters;
 pub(crate) use sign::check_fee;

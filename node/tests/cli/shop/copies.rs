@@ -3,16 +3,13 @@
 use crate::remedies::site::command_in;
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::offline::{cold_wallet, hot};
-use crate::shop::proxy::{hoarder, liar};
 use serde_json::json;
-use std::sync::Barrier;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use timecoin_harness::{command, run, until};
 
-const BACK_UP: &str = "cp -a .timecoin backup";
-const RESTORE: &str = "rm -r .timecoin; cp -a backup .timecoin";
+pub const BACK_UP: &str = "cp -a .timecoin backup";
+pub const RESTORE: &str = "rm -r .timecoin; cp -a backup .timecoin";
 
-fn shell(net: &Net, script: &str) {
+pub fn shell(net: &Net, script: &str) {
     run(command("sh").args(["-ec", script]).current_dir(net.home.path())).ok();
 }
 
@@ -22,90 +19,6 @@ fn backed_up() -> Net {
     net.send(RICH, &net.create_wallet(), "100");
     shell(&net, BACK_UP);
     net
-}
-
-#[test]
-fn a_restored_wallet_names_the_payment_that_fits_an_id() {
-    let net = backed_up();
-    let shop = net.address(SHOP);
-    let line = format!("send {shop} 5 --id x");
-    let txid = net.cli(&line).first_line();
-    net.await_empty_pool();
-    for accident in [
-        RESTORE,
-        "true",
-        "for file in .timecoin/*.state/*/copies.json; do echo > $file; done",
-        "rm -r .timecoin/*.state",
-    ] {
-        shell(&net, accident);
-        net.cli(&line).fails_with(&format!("has made an equal payment, {txid}"));
-    }
-    net.cli(&format!("send {shop} 6 --id y")).ok();
-    let other = format!("send {shop} 5 --id z --again");
-    assert_eq!(net.cli(&other).first_line(), net.cli(&other).first_line());
-    let second = net.cli(&other).first_line();
-    shell(&net, RESTORE);
-    [txid, second].iter().for_each(|txid| net.cli(&line).fails_with(txid));
-    assert_eq!(net.money(&shop), 16 * TIME);
-}
-
-/// One unknown payment stopped each later month's id, with no way to record it.
-#[test]
-fn a_payment_that_its_id_has_adopted_stops_no_other() {
-    let net = backed_up();
-    let shop = net.address(SHOP);
-    let rent = |month: &str| format!("send {shop} 5 --id {month}");
-    let may = net.cli(&rent("may")).first_line();
-    shell(&net, RESTORE);
-    net.cli(&rent("june")).fails_with(&format!("--paid-by {may}"));
-    net.cli(&format!("send {shop} 6 --id may --paid-by {may}")).fails_with("amounts or memo differ");
-    let foreign = net.send(RICH, &shop, "5");
-    net.cli(&format!("{} --paid-by {foreign}", rent("may"))).fails_with("did not make it");
-    for flag in [format!("--paid-by {may}"), format!("--paid-by {may}"), String::new()] {
-        assert_eq!(net.cli(&format!("{} {flag}", rent("may"))).first_line(), may);
-    }
-    net.cli(&format!("{} --paid-by {may}", rent("june"))).fails_with("under another order");
-    let june = net.cli(&rent("june")).first_line();
-    net.cli(&format!("{} --paid-by {may}", rent("june"))).fails_with(&format!("that was {june}"));
-    assert_eq!(net.money(&shop), 15 * TIME);
-}
-
-/// Regression test: `--paid-by` gave the id of a failed payment to other contents.
-#[test]
-fn a_failed_id_adopts_no_payment_with_other_contents() {
-    let net = backed_up();
-    let shop = net.address(SHOP);
-    let line = format!("send {shop} 5 --id may");
-    net.cli(&format!("{line} --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
-    // This payment takes the wallet's only coin.
-    net.cli(&format!("send {shop} 1")).ok();
-    assert!(net.cli("unfinished").ok().out.contains("failed"));
-    let other = net.cli(&format!("--state-dir copy send {shop} 6")).first_line();
-    net.cli(&format!("send {shop} 6 --id may --paid-by {other}")).fails_with("another payee, amount or memo");
-    assert_ne!(net.cli(&line).first_line(), other);
-}
-
-#[test]
-fn two_machines_that_pay_equal_ids_at_once_do_not_share_a_transaction() {
-    let net = Net::new();
-    // Two salts are equal once in 8,192 times, so one shared pair of three is no fault.
-    let is_shared = |round: &u16| {
-        let (both, sent) = (Barrier::new(2), AtomicUsize::new(0));
-        let url = liar(&net, move |call, honest| {
-            if call["method"] == "sendandwait" && sent.fetch_add(1, Ordering::Relaxed) < 2 {
-                both.wait();
-            }
-            honest()
-        });
-        let payee = net.address(10 + round);
-        let line = |id| format!("{} --rpc {url} --state-dir {id} send {payee} 5 --id {id}{round}", by(ANN));
-        let commands = ["a", "b"].map(|id| net.command(&line(id)));
-        let results = commands.map(|mut cli| std::thread::spawn(move || run(&mut cli))).map(|it| it.join().unwrap());
-        net.await_empty_pool();
-        assert_eq!(net.money(&payee), 5 * TIME);
-        results.into_iter().find(|ran| ran.code != 0).map(|ran| ran.fails_with("add --again")).is_none()
-    };
-    assert!((0..3).filter(is_shared).count() <= 1);
 }
 
 #[test]
@@ -120,10 +33,19 @@ fn a_restored_wallet_pays_no_dated_link_at_a_node_without_its_blocks() {
     let both = format!("{late} --rpc {} --cookie {}", net.url(), net.cookie().display());
     net.cli(&format!("{both} pay {link}")).fails_with(&format!("already paid by {txid}"));
     assert_eq!(net.money(&shop), 2 * TIME);
-    for line in [format!("pay timecoin:{shop}?amount=1&reference=b"), format!("--json send {shop} 1 --id c")] {
-        let said = net.cli(&format!("{late} {line}")).ok().err;
-        assert!(said.contains("paid this?") && said.contains("lacks the blocks below"), "{said}");
-    }
+    let said = net.cli(&format!("{late} pay timecoin:{shop}?amount=1&reference=b")).ok().err;
+    assert!(said.contains("paid this?") && said.contains("lacks the blocks below"), "{said}");
+}
+
+#[test]
+fn a_restored_wallet_pays_no_link_without_a_reference_again() {
+    let net = backed_up();
+    let link = format!("timecoin:{}?amount=2", net.address(SHOP));
+    net.cli(&format!("send {} 2", net.address(SHOP))).ok();
+    net.cli(&format!("pay {link}")).ok();
+    shell(&net, RESTORE);
+    net.cli(&format!("pay {link}")).fails_with("already paid by");
+    assert_eq!(net.money(&net.address(SHOP)), 4 * TIME);
 }
 
 #[test]
@@ -143,26 +65,32 @@ fn a_restored_wallet_hands_out_no_address_that_was_paid() {
 }
 
 #[test]
-fn a_final_draft_keeps_its_id_and_a_cancelled_one_frees_it() {
-    let net = Net::new();
-    let (cold, shop) = (cold_wallet(&net), net.address(SHOP));
+fn a_final_draft_keeps_its_id_and_a_cancelled_one_closes_it() {
+    [Net::without_ids, Net::new]
+        .into_iter()
+        .zip([false, true])
+        .for_each(|(net, has_coins)| keep_and_close(&net(), has_coins));
+}
+
+fn keep_and_close(net: &Net, has_coins: bool) {
+    let (cold, shop) = (cold_wallet(net), net.address(SHOP));
     let line = format!("send {shop} 5 --id x --unsigned");
-    hot(&net, &format!("{line} second --fee-rate 2")).ok();
-    let txid = hot(&net, &format!("{line} first")).first_line();
+    hot(net, &format!("{line} second --fee-rate 2")).ok();
+    let txid = hot(net, &format!("{line} first")).first_line();
     assert!(cold("sign first --yes").ok().out.contains("`time-cli --keystore public submit first`"));
     cold("sign second --yes --output first").fails_with("holds another signed payment");
     cold("sign second --yes").ok();
-    assert!(net.cli("submit first").ok().err.contains("no wallet here has a record of this file"));
-    hot(&net, &format!("cancel {txid} --forget")).ok();
-    hot(&net, &format!("{line} third --again")).fails_with(&format!("already paid by {txid}"));
-    hot(&net, "submit second").fails_with(&format!("already paid by {txid}"));
+    assert_eq!(net.cli("submit first").ok().err.contains("no wallet here has a record of this file"), !has_coins);
+    hot(net, &format!("cancel {txid} --forget")).ok();
+    hot(net, &format!("{line} third --again")).fails_with(&format!("already paid by {txid}"));
+    hot(net, "submit second").fails_with(&format!("already paid by {txid}"));
 
-    hot(&net, &format!("send {shop} 6 --id y --unsigned wrong")).ok();
-    hot(&net, "cancel --id y --unsigned back").ok();
+    hot(net, &format!("send {shop} 6 --id y --unsigned wrong")).ok();
+    hot(net, "cancel --id y --unsigned back").ok();
     cold("sign back --yes").ok();
-    let cancelled = hot(&net, "submit back").ok();
+    let cancelled = hot(net, "submit back").ok();
     assert!(cancelled.out.contains("\ncancelled: ") && !cancelled.err.contains("record"), "{}", cancelled.err);
-    hot(&net, &format!("send {shop} 7 --id y --unsigned right")).ok();
+    hot(net, &format!("send {shop} 7 --id y --unsigned right")).fails_with("was cancelled by");
 }
 
 #[test]
@@ -179,8 +107,9 @@ fn a_file_is_not_submitted_after_a_copy_has_paid_its_order() {
         // The copy prefers this coin, so that the file stays valid.
         net.send(RICH, &own, "2.001");
         let txid = net.cli(&order).first_line();
-        hot(&net, "submit file").fails_with(&format!("has made an equal payment, {txid}"));
-        assert!(hot(&net, "submit file --again").ok().err.contains(&txid));
+        hot(&net, "submit file").fails_with(&txid);
+        let forced = hot(&net, "submit file --again");
+        assert!(forced.err.contains(&txid) && (forced.code == 0) != order.contains("--id"), "{}", forced.err);
     }
 }
 

@@ -1,6 +1,5 @@
-//! `cancel --id` says `cancelled` for each id that is unpaid, and for no other.
+//! `cancel --id` says `cancelled` only with a receipt, and then no copy can pay the id.
 
-use crate::remedies::site::command_in;
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::offline::{cold_wallet, hot};
 use crate::shop::proxy::{hoarder, liar};
@@ -14,51 +13,59 @@ fn ann(net: &Net, line: &str) -> Ran {
 
 /// Regression test: `cancel` failed, so the guide let the payout be neither paid nor booked as unpaid.
 #[test]
-fn a_payout_that_lacked_money_is_cancelled_and_its_id_is_free() {
-    let net = Net::new();
-    let shop = net.address(SHOP);
-    ann(&net, &format!("send {shop} 1 --state-dir of-a-copy")).ok();
-    ann(&net, &format!("send {shop} 1000 --id a")).fails_with("not enough money");
-    assert!(ann(&net, "cancel --id a").first_line().starts_with("cancelled"));
-    assert_eq!(ann(&net, "--json cancel --id a").ok().json(), json!({"txid": null, "status": "cancelled", "by": null}));
-    let txid = ann(&net, &format!("send {shop} 2 --id a")).first_line();
-    ann(&net, "cancel --id a").fails_with(&format!("too late: the payment is final as {txid}"));
+fn a_payout_that_lacked_money_is_cancelled_and_its_id_is_closed() {
+    for (net, copy_knows) in [(Net::new(), "was cancelled by"), (Net::without_ids(), "")] {
+        let shop = net.address(SHOP);
+        ann(&net, &format!("send {shop} 1000 --id a")).fails_with("not enough money");
+        assert_eq!(ann(&net, "status --id a").code, 6);
+        let by = ann(&net, "--json cancel --id a").ok().json()["by"].clone();
+        assert_eq!(
+            ann(&net, "--json cancel --id a").ok().json(),
+            json!({"txid": null, "status": "cancelled", "by": by})
+        );
+        assert_eq!(ann(&net, "--json status --id a").json(), json!({"id": "a", "status": "cancelled", "txid": by}));
+        ann(&net, &format!("send {shop} 2 --id a --again")).fails_with("was cancelled by");
+        if !copy_knows.is_empty() {
+            ann(&net, &format!("send {shop} 2 --id a --state-dir copy")).fails_with(copy_knows);
+        }
+        let txid = ann(&net, &format!("send {shop} 2 --id b")).first_line();
+        ann(&net, "cancel --id b").fails_with(&format!("too late: the payment is final as {txid}"));
+    }
 }
 
+/// Regression test: a mistyped id was called cancelled.
 #[test]
-fn an_id_that_was_never_tried_is_named_as_such_unless_a_copy_has_made_a_payment() {
+fn an_id_that_was_never_tried_is_closed_only_by_force() {
     let net = Net::new();
-    let shop = net.address(SHOP);
-    ann(&net, &format!("send {shop} 1 --id a --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
-    // The cancellation is in no journal, and yet it is no copy's payment.
-    ann(&net, "cancel --id a").ok();
-    ann(&net, &format!("send {shop} 1 --id b")).ok();
-    // Regression test: a mistyped id was called cancelled.
     for _ in 0..2 {
         let unknown = ann(&net, "cancel --id c");
         assert_eq!((unknown.code, unknown.out.as_str()), (2, ""));
         unknown.fails_with("knows no try");
     }
-    ann(&net, "cancel --id b --state-dir restored").fails_with("may be paid");
+    assert_eq!(net.money(&net.address(ANN)), 300 * TIME);
+    assert!(ann(&net, "cancel --id c --force").first_line().starts_with("cancelled"));
+    assert!(ann(&net, "cancel --id c --state-dir restored").first_line().starts_with("cancelled"));
     ann(&net, "history --csv --state-dir restored").ok();
 }
 
+/// Regression test: with a try of its own, the restored wallet said `cancelled`.
 #[test]
 fn a_restored_wallet_does_not_cancel_an_id_that_its_copy_has_paid() {
-    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    let net = Net::new();
     net.send(RICH, &net.create_wallet(), "10");
-    let line = format!("send {} 6 --id a", net.address(SHOP));
-    let txid = net.cli(&line).first_line();
+    let line = format!("send {} 2 --id a", net.address(SHOP));
+    net.cli(&format!("{line} --state-dir restored --unsigned file")).ok();
+    let txid = net.cli(&format!("{line} --fee-rate 2")).first_line();
     let (_late, _port, pruned) = net.join_late();
-    net.cli(&format!("{line} --state-dir restored {pruned}")).fails_with("not enough money");
-    net.cli(&format!("cancel --id a --state-dir restored {pruned}")).fails_with("is not cancelled");
-    net.cli("cancel --id a --state-dir restored").fails_with(&format!("--paid-by {txid}"));
-    net.cli(&format!("{line} --state-dir restored --paid-by {txid}")).ok();
-    net.cli("cancel --id a --state-dir restored").fails_with("too late");
+    for command in ["cancel --id a", "cancel --id a --force"] {
+        let unknown = net.cli(&format!("{command} --state-dir restored {pruned}"));
+        assert_eq!((unknown.code, unknown.out.as_str()), (7, ""), "{}", unknown.err);
+    }
+    net.cli("cancel --id a --state-dir restored").fails_with(&format!("too late: the payment is final as {txid}"));
 }
 
 #[test]
-fn an_id_is_not_cancelled_while_a_command_that_has_signed_nothing_tries_it() {
+fn a_command_that_has_signed_nothing_yet_does_not_pay_an_id_that_is_cancelled_meanwhile() {
     let net = Net::new();
     let own = net.create_wallet();
     net.send(RICH, &own, "10");
@@ -72,34 +79,30 @@ fn an_id_is_not_cancelled_while_a_command_that_has_signed_nothing_tries_it() {
     });
     let mut payer = Process::start(&mut net.command(&format!("send {} 1 --id a --rpc {slow}", net.address(SHOP))));
     calls.recv().unwrap();
-    net.cli("cancel --id a").fails_with("another process is paying");
+    net.cli("cancel --id a").fails_with("knows no try");
+    net.cli("cancel --id a --force").ok();
     drop(release);
-    assert!(payer.wait().success());
-    net.cli("cancel --id a").fails_with("too late");
+    assert_eq!(payer.wait().code(), Some(2));
+    assert_eq!(net.money(&net.address(SHOP)), 0);
 }
 
 #[test]
-fn a_forgotten_payment_keeps_its_id_from_being_cancelled_until_its_coins_are_spent() {
+fn a_cancellation_revokes_the_signed_tries_of_all_copies_even_if_they_were_forgotten() {
     let net = Net::new();
     let ((url, kept), shop) = (hoarder(&net), net.address(SHOP));
-    for id in ["late", "never"] {
-        ann(&net, &format!("send {shop} 5 --id {id} --wait 0 --rpc {url}")).fails_with("may still become final");
+    let line = format!("send {shop} 5 --id a --wait 0 --rpc {url}");
+    ann(&net, &line).fails_with("may still become final");
+    ann(&net, "cancel --id a --forget").ok();
+    net.send(RICH, &net.address(ANN), "5.01");
+    ann(&net, &format!("{line} --state-dir copy")).fails_with("may still become final");
+    // The cancellation prefers this coin, so only the id stands against the others.
+    net.send(RICH, &net.address(ANN), "0.01");
+    assert!(ann(&net, "cancel --id a").first_line().starts_with("cancelled"));
+    for attempt in kept.lock().unwrap().iter() {
+        assert!(net.call("testmempoolaccept", json!([[attempt]])).to_string().contains("id-used"));
     }
-    for id in ["late", "never"] {
-        ann(&net, &format!("cancel --id {id} --forget")).ok();
-    }
-    net.call("sendrawtransaction", json!([kept.lock().unwrap()[0]]));
-    net.await_empty_pool();
-    ann(&net, "cancel --id late").fails_with("too late");
-    let refused = ann(&net, "cancel --id never");
-    ann(&net, &command_in(&refused.err, "time-cli").replace("time-cli", "")).ok();
-    refused.fails_with("was forgotten");
-    // Both orders are equal, so the final one has to be recorded for its id.
-    let refused = ann(&net, "cancel --id never");
-    let txid = refused.err.split_whitespace().last().unwrap();
-    ann(&net, &format!("send {shop} 5 --id late --paid-by {txid}")).ok();
-    assert!(ann(&net, "cancel --id never").first_line().starts_with("cancelled"));
-    assert_eq!(net.money(&shop), 5 * TIME);
+    ann(&net, &format!("send {shop} 5 --id a --state-dir copy")).fails_with("was cancelled by");
+    assert_eq!(ann(&net, "unfinished --state-dir copy").first_line(), "no unfinished payments");
 }
 
 #[test]
@@ -109,7 +112,7 @@ fn a_watch_only_wallet_gets_its_answer_once_the_signed_cancellation_is_final() {
     hot(&net, &format!("send {} 6 --id a --unsigned pay", net.address(SHOP))).ok();
     hot(&net, "cancel --id a").fails_with("--unsigned");
     hot(&net, "cancel --id a --unsigned back").ok();
-    cold("sign back --yes").ok();
+    assert!(cold("sign back --yes").ok().err.contains("cancels the id \"a\""));
     hot(&net, "submit back").ok();
     assert!(hot(&net, "cancel --id a").first_line().starts_with("cancelled"));
 }

@@ -16,7 +16,7 @@ use timecoin_protocol::transaction::{Lock, Output, Transaction, TransactionBody,
 
 const PAGE: &str = include_str!("../../../docs/GROUPS.md");
 /// The numbers of the members' keys. No other test money belongs to them.
-const MEMBERS: [u16; 3] = [11, 12, 13];
+pub const MEMBERS: [u16; 3] = [11, 12, 13];
 
 fn group_of(need: usize, numbers: impl IntoIterator<Item = u16>) -> Group {
     let mut members: Vec<PublicKey> = numbers.into_iter().map(|number| key(number).public()).collect();
@@ -25,7 +25,7 @@ fn group_of(need: usize, numbers: impl IntoIterator<Item = u16>) -> Group {
 }
 
 /// Makes the wallet `team.json`, pays it three coins of 2,000 TIME, and returns its address.
-fn found(net: &Net, need: usize, numbers: impl IntoIterator<Item = u16>) -> String {
+pub fn found(net: &Net, need: usize, numbers: impl IntoIterator<Item = u16>) -> String {
     let mut line = format!("wallet group team.json --network devnet --need {need}");
     for number in numbers {
         std::fs::write(net.path(&format!("{number}.pub")), format!("public:{}", key(number).public())).unwrap();
@@ -46,16 +46,16 @@ fn with_team() -> (Net, String) {
     (net, address)
 }
 
-fn team(net: &Net, line: &str) -> Ran {
+pub fn team(net: &Net, line: &str) -> Ran {
     net.cli(&format!("--keystore team.json {}", line.replace("PAYEE", &net.address(SHOP))))
 }
 
-fn sign(net: &Net, number: u16, file: &str) -> Ran {
+pub fn sign(net: &Net, number: u16, file: &str) -> Ran {
     net.cli(&format!("{} sign {file} --yes", by(number)))
 }
 
 /// Signs a file with the first two members, and submits it.
-fn complete(net: &Net, file: &str) -> Ran {
+pub fn complete(net: &Net, file: &str) -> Ran {
     sign(net, MEMBERS[0], file).ok();
     sign(net, MEMBERS[1], file).ok();
     team(net, &format!("submit {file}"))

@@ -16,23 +16,23 @@ use timecoin_harness::heavy;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 
-const PAY: &str = "send-many wages.csv --yes --id wages";
+pub const PAY: &str = "send-many wages.csv --yes --id wages";
 
 /// Returns the payee and the units of a row. Each row has its own.
-fn row(number: usize) -> (String, u64) {
+pub fn row(number: usize) -> (String, u64) {
     let mut owner = [7; 20];
     owner[..8].copy_from_slice(&(number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
     (address_text(&Owner(owner), NetworkKind::Devnet), 10_000 + number as u64)
 }
 
-fn write_list(net: &Net, numbers: impl Iterator<Item = usize>) {
+pub fn write_list(net: &Net, numbers: impl Iterator<Item = usize>) {
     let line = |(address, units)| format!("Ann;{address};{}\n", format_time(Amount(units)));
     let text: String = numbers.map(row).map(line).collect();
     std::fs::write(net.path("wages.csv"), format!("name;address;amount\n{text}")).unwrap();
 }
 
 /// Returns a network whose default wallet has money, and a list with this many rows.
-fn with_list(rows: usize) -> Net {
+pub fn with_list(rows: usize) -> Net {
     let net = Net::new();
     net.send(RICH, &net.create_wallet(), "500");
     write_list(&net, 0..rows);
@@ -40,7 +40,7 @@ fn with_list(rows: usize) -> Net {
 }
 
 /// Returns how often the chain has paid each of the first rows.
-fn times_paid(net: &Net, rows: usize) -> Vec<u64> {
+pub fn times_paid(net: &Net, rows: usize) -> Vec<u64> {
     net.await_empty_pool();
     let times = |(address, units): (String, u64)| {
         let money = net.money(&address);
@@ -51,7 +51,7 @@ fn times_paid(net: &Net, rows: usize) -> Vec<u64> {
 }
 
 /// Returns the URL of a node that refuses all payments after the first `count`.
-fn failing_after(net: &Net, count: usize) -> String {
+pub fn failing_after(net: &Net, count: usize) -> String {
     let sent = AtomicUsize::new(0);
     liar(net, move |call, honest| {
         if is_sending(call) && sent.fetch_add(1, Ordering::Relaxed) >= count { refusal("pool-full") } else { honest() }
@@ -84,21 +84,19 @@ fn with_kills(kills: usize, mut command: impl FnMut() -> Command) {
 #[test]
 fn a_long_list_pays_each_row_once_in_any_order_and_names_the_txids() {
     let net = with_list(600);
-    net.cli("send-many wages.csv --yes").fails_with("needs 3 transactions");
+    net.cli("send-many wages.csv --yes").fails_with("give it an --id");
     net.cli(&format!("{PAY} --txids wages.csv")).fails_with("not overwritten");
     net.cli(&format!("{PAY} --wait 0")).fails_with("--wait 0 does not fit");
     net.cli("send-many wages.csv --id wages").fails_with("nothing was signed");
     let failed = net.cli(&format!("{PAY} --wait 1 --txids paid.csv --rpc {}", failing_after(&net, 1)));
-    assert!(failed.err.contains("1 of 3 parts are final"), "{}", failed.err);
+    assert!(failed.err.contains("200 of 600 rows are paid"), "{}", failed.err);
     failed.fails_with("may still become final");
     let with_txid =
         || std::fs::read_to_string(net.path("paid.csv")).unwrap().lines().filter(|line| !line.ends_with(',')).count();
-    assert_eq!(with_txid(), 1 + 255);
+    assert_eq!(with_txid(), 1 + 200);
 
-    for changed in [0..599, 0..601, 0..3] {
-        write_list(&net, changed);
-        net.cli(PAY).fails_with("belongs to a payment with another payee");
-    }
+    write_list(&net, 0..3);
+    net.cli(PAY).fails_with("are changed or missing");
     net.cli(&format!("send {} 1 --id wages", net.address(SHOP))).fails_with("belongs to a payment with another");
     write_list(&net, (0..600).rev());
     let result = net.cli(&format!("--json {PAY} --fee-rate 2 --txids paid.csv")).json();
@@ -107,7 +105,7 @@ fn a_long_list_pays_each_row_once_in_any_order_and_names_the_txids() {
     assert_eq!(times_paid(&net, 600), [1; 600]);
     assert_eq!(net.cli("unfinished").ok().out.trim(), "no unfinished payments");
     net.cli("send-many wages.csv --yes --id next --txids paid.csv").fails_with("holds no txids of this id");
-    net.cli(&format!("--state-dir restored {PAY} --txids paid.csv")).fails_with("a copy of this wallet");
+    assert!(net.cli(&format!("--state-dir restored {PAY} --txids paid.csv")).ok().out.contains("nothing new was sent"));
     net.cli("cancel --id wages").fails_with("all 600 rows of the list are paid");
 
     let history = net.cli("--json history").json();
@@ -149,11 +147,14 @@ fn a_list_is_checked_whole_before_its_first_payment() {
     write_list(&net, 0..100_001);
     net.cli(PAY).fails_with("line 100002: one list has at most 100000 payees");
     assert_eq!(net.cli("--json balance").json()["spendable"], 500 * TIME);
-    // A refused list leaves its id free. A paid list binds it, so no row can be added later.
-    write_list(&net, 0..255);
-    assert!(net.cli(PAY).ok().out.contains("\nfinal in "));
-    write_list(&net, 0..256);
-    net.cli(PAY).fails_with("belongs to a payment with another payee");
+    // A refused list leaves its id free.
+    write_list(&net, 0..200);
+    let paid = net.cli(PAY).ok().out;
+    assert!(paid.contains("\nfinal in ") && net.cli(PAY).first_line() == paid[..64], "{paid}");
+    net.cli("send-many wages.csv --yes").fails_with("already paid");
+    // A single payment takes no further rows.
+    net.cli(&format!("send {} 10000u --id single", row(0).0)).ok();
+    net.cli("send-many wages.csv --yes --id single").fails_with("belongs to a payment with another payee");
 }
 
 #[test]
@@ -207,8 +208,11 @@ fn all_spoiled_and_overlong_memos_are_named_before_anything_is_paid() {
 #[test]
 fn a_list_with_a_final_part_is_stopped_and_never_cancelled() {
     let net = with_list(600);
-    net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 0))).fails_with("may still become final");
-    assert!(net.cli("cancel --id wages").ok().out.starts_with("cancelled"));
+    net.cli(&format!("{PAY}-0 --wait 1 --rpc {}", failing_after(&net, 0))).fails_with("may still become final");
+    assert!(net.cli("cancel --id wages-0").ok().out.starts_with("cancelled"));
+    ["", "--state-dir copy"]
+        .iter()
+        .for_each(|state| net.cli(&format!("{PAY}-0 {state}")).fails_with("was cancelled by"));
     write_list(&net, 0..700);
     net.cli(&format!("{PAY} --memo 007 --wait 1 --rpc {}", failing_after(&net, 1)))
         .fails_with("may still become final");
@@ -217,39 +221,14 @@ fn a_list_with_a_final_part_is_stopped_and_never_cancelled() {
         let stopped = net.cli(&line);
         assert!(!format!("{}{}", stopped.out, stopped.err).contains("cancelled"), "{}", stopped.err);
         std::fs::write(net.path("rest.csv"), &stopped.out).unwrap();
-        stopped.fails_with("too late for 255 of the 700 rows");
+        stopped.fails_with("too late for 200 of the 700 rows");
     }
     net.cli(&format!("{PAY} --memo 007")).fails_with("this list was stopped");
-    assert_eq!(times_paid(&net, 700).iter().sum::<u64>(), 255);
+    net.cli(&format!("{PAY} --memo 007 --state-dir copy")).fails_with("this list was stopped");
+    assert_eq!(times_paid(&net, 700).iter().sum::<u64>(), 200);
     net.cli("send-many rest.csv --yes --id rest --memo-column memo").ok();
     assert_eq!(times_paid(&net, 700), [1; 700]);
     assert_eq!(net.cli("--json history").json()[0]["memo"], "007");
-}
-
-/// Returns the txid that a message about a copy's payments names first.
-fn named_in(message: &str) -> &str {
-    &message.split_once("beginning with ").unwrap_or_else(|| panic!("{message}")).1[..64]
-}
-
-#[test]
-fn a_wallet_that_is_restored_midway_pays_no_row_again() {
-    let net = with_list(800);
-    net.cli("send-many wages.csv --yes --id last-month").ok();
-    net.await_empty_pool();
-    net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 2))).fails_with("may still become final");
-    net.await_empty_pool();
-    let restored = |line: &str| net.cli(&format!("--state-dir restored {line}"));
-    let refused = restored(PAY);
-    let first = named_in(&refused.err).to_owned();
-    refused.fails_with("equal 4 of the list's 4 parts");
-    restored("cancel --id wages").fails_with("may be paid");
-    restored(&format!("{PAY} --paid-by {first}")).fails_with("repeat this command without --paid-by");
-    // The other two parts equal only last month's payments.
-    restored(PAY).fails_with("equal 2 of the list's 4 parts");
-    restored("cancel --id wages").fails_with("the unpaid rows are unknown");
-    assert_eq!(times_paid(&net, 800).iter().sum::<u64>(), 800 + 510);
-    restored(&format!("{PAY} --again")).ok();
-    assert_eq!(times_paid(&net, 800), [2; 800]);
 }
 
 /// Regression test: the next part had no try yet, so `cancel` said that nothing was paid.
@@ -259,8 +238,9 @@ fn a_list_is_stopped_between_two_parts() {
     net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still become final");
     // The refusing node has kept nothing, so this is the state after a kill before the second part.
     net.records().iter().for_each(|record| std::fs::remove_file(record).unwrap());
+    assert!(net.cli("unfinished").first_line().starts_with("list wages: 200 of 600 rows"));
+    net.cli("cancel --id wages").fails_with("too late for 200 of the 600 rows");
     assert_eq!(net.cli("unfinished").ok().out.trim(), "no unfinished payments");
-    net.cli("cancel --id wages").fails_with("too late for 255 of the 600 rows");
     net.cli(PAY).fails_with("this list was stopped");
 }
 
@@ -290,7 +270,7 @@ fn a_new_wallet_inherits_that_a_list_was_stopped() {
     let inherit = format!("wallet inherit state/{}", net.cli("address").first_line());
     new(&inherit).fails_with("unfinished payment");
     new(PAY).fails_with("belongs to a payment");
-    old("cancel --id wages").fails_with("too late for 255");
+    old("cancel --id wages").fails_with("too late for 200");
     new(&inherit).ok();
     new(PAY).fails_with("this list was stopped");
 }
@@ -303,11 +283,11 @@ fn without_old_blocks_a_list_can_be_stopped_but_a_restored_wallet_begins_none() 
     std::fs::write(net.path("wages.csv"), rows).unwrap();
     net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still become final");
     let (_late, _port, pruned) = net.join_late();
-    net.cli(&format!("{PAY} --state-dir restored {pruned}")).fails_with("before it was restored");
+    net.cli(&format!("{PAY} --state-dir restored {pruned}")).fails_with("the outcome is unknown");
     for _ in 0..2 {
         let stopped = net.cli(&format!("cancel --id wages {pruned}"));
         std::fs::write(net.path("rest.csv"), &stopped.out).unwrap();
-        stopped.fails_with("too late for 255 of the 300 rows");
+        stopped.fails_with("too late for 200 of the 300 rows");
     }
     net.cli("send-many rest.csv --yes --id rest").ok();
     net.await_empty_pool();
@@ -351,10 +331,10 @@ fn a_signed_file_pays_nothing_after_its_list_was_stopped() {
         let submitted = hot(&net, "submit stop.json").ok().out;
         assert!(submitted.contains("`time-cli cancel --id wages`") && !submitted.contains("cancelled"), "{submitted}");
     }
-    hot(&net, "cancel --id wages").fails_with("too late for 510 of the 800 rows");
+    hot(&net, "cancel --id wages").fails_with("too late for 400 of the 800 rows");
     hot(&net, "submit a.json").fails_with("this list was stopped");
     net.cli("submit a.json").fails_with("was rejected");
-    assert_eq!(times_paid(&net, 800).iter().sum::<u64>(), 510);
+    assert_eq!(times_paid(&net, 800).iter().sum::<u64>(), 400);
 }
 
 fn killed_lists_pay_each_row_once(rows: usize, kills: usize) {

@@ -10,6 +10,7 @@ use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::SecretKey;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_testkit::{bond, coin};
 
 pub const TIME: u64 = 100_000_000;
@@ -49,6 +50,8 @@ pub struct Net {
     pub port: Port,
     pub peer: String,
     pub home: tempfile::TempDir,
+    /// The highest rule set that the validator adopts, or 0 for any.
+    pub rules_max: u32,
 }
 
 impl Net {
@@ -68,13 +71,33 @@ impl Net {
         Self::founded(change).started()
     }
 
+    /// Returns a network that stays under rule set 4 until [`adopt_ids`](Self::adopt_ids).
+    pub fn without_ids() -> Self {
+        Self { rules_max: 4, ..Self::founded(|genesis| genesis.begin_with(RuleSet::GROUPS)) }.started()
+    }
+
+    pub fn adopt_ids(&mut self) {
+        self.rules_max = 0;
+        self.restart();
+        until("rule set 5", || {
+            let info = self.call("getblockchaininfo", json!([]));
+            info["rules"]["set"] == 5 && info["current"] == true
+        });
+    }
+
     /// Returns two chains with the same genesis and keys, as before and after the reset of a testnet.
     pub fn twins() -> [Self; 2] {
         let first = Self::founded(|_| {});
         let home = tempfile::tempdir().unwrap();
         run(command("cp").arg("-Rp").arg(first.path("net")).arg(home.path())).ok();
-        let second =
-            Self { node: None, genesis: first.genesis.clone(), port: Port::reserve(), peer: String::new(), home };
+        let second = Self {
+            node: None,
+            genesis: first.genesis.clone(),
+            port: Port::reserve(),
+            peer: String::new(),
+            home,
+            rules_max: 0,
+        };
         [first, second].map(Self::started)
     }
 
@@ -90,7 +113,7 @@ impl Net {
         genesis.outputs.extend([ANN, BOB].repeat(3).into_iter().map(|number| coin(&key(number).public(), 100 * TIME)));
         genesis.outputs.push(coin(&key(RICH).public(), 1_000_000_000 * TIME));
         let now_ms = genesis.time_ms;
-        genesis.begin_with(timecoin_protocol::rules::RuleSet::NEWEST);
+        genesis.begin_with(RuleSet::NEWEST);
         change(&mut genesis);
         // This moves the mark of the rules behind any new outputs, which tests name by their index.
         genesis.begin_with(genesis.first_rules().unwrap());
@@ -99,7 +122,7 @@ impl Net {
         let file = GenesisFile { checkpoints, ..GenesisFile::new(genesis) };
         std::fs::write(path, file.to_toml().unwrap()).unwrap();
         std::fs::write(home.path().join("passphrase"), "correct horse\n").unwrap();
-        Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home }
+        Self { node: None, genesis: file.genesis, port: Port::reserve(), peer: String::new(), home, rules_max: 0 }
     }
 
     fn started(mut self) -> Self {
@@ -113,6 +136,9 @@ impl Net {
         timed.current_dir(self.path(&format!("net/node-{node}")));
         timed.env("TIMED_NODE__GENESIS", "../genesis.toml").env("TIMED_NODE__DATA_DIR", "data");
         timed.env("TIMED_VALIDATOR__KEY_FILE", "validator.key");
+        if self.rules_max > 0 {
+            timed.env("TIMED_CONSENSUS__RULES_MAX", self.rules_max.to_string());
+        }
         timed
     }
 

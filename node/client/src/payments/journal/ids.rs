@@ -57,6 +57,11 @@ pub(super) fn is_paid_id(name: &str) -> bool {
     name.starts_with("id-") && !name.contains('.')
 }
 
+/// Returns whether a name in `done/` is that of the directory with the parts of a list.
+pub(super) fn is_parts(name: &str) -> bool {
+    name.ends_with(PARTS)
+}
+
 fn parse(path: &Path, text: &str, is_foreign: bool) -> Result<IdPayment, Error> {
     let payment = crate::json::parse(text).and_then(|PaidId { id, key, body, proof }| {
         Some(IdPayment { id, key, paid: Paid::earlier(from_hex(&body)?, proof.into()), is_foreign })
@@ -190,7 +195,7 @@ impl Open<'_> {
             for name in self.journal.host().list(done.clone()).await? {
                 if is_paid_id(&name) {
                     files.push(done.join(name));
-                } else if name.ends_with(PARTS) {
+                } else if is_parts(&name) {
                     parts.extend(self.files_in(done.join(name)).await?);
                 }
             }

@@ -4,7 +4,7 @@
 //! in this wallet's state directory shows such a replacement. Its ids are refused until this wallet inherits them, by a
 //! copy of the files in `done/`, which it then reads as its own.
 
-use super::ids::{PaidId, id_name, is_paid_id};
+use super::ids::{PaidId, id_name, is_paid_id, is_parts};
 use super::{Journal, MOVED};
 use crate::payments::payroll::inherit_lists;
 use crate::{Chain, Error, Remedy};
@@ -100,7 +100,6 @@ impl Journal {
             // Each network keeps its journal, so payments before a relaunch count as they did for the other wallet.
             let mut heir = self.of(&self.state, stranger.genesis, self.home);
             heir.others.clone_from(&self.others);
-            // Without its rows, the heir refuses the id of a list, and so cannot pay an unfinished part again.
             if inheritance.unfinished.is_empty() {
                 inherit_lists(self.host(), &stranger.directory(), &heir.directory()).await?;
             }
@@ -130,6 +129,10 @@ impl Journal {
         }
         let mut names: Vec<PathBuf> = vec![PathBuf::new()];
         while let Some(name) = names.pop() {
+            // Without its parts, the id of a list is that of a payment, so the heir cannot pay an unfinished part again.
+            if is_parts(&name.to_string_lossy()) && !inheritance.unfinished.is_empty() {
+                continue;
+            }
             let source = stranger.directory().join("done").join(&name);
             if source.is_dir() {
                 let inside = host.list(source).await?;

@@ -7,7 +7,7 @@ use super::step::{Observer, Run, Step, TURN_WAIT};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};
 use crate::host::Stopwatch;
-use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit, has_id_coin};
+use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit, has_id_coin, shares_id};
 use crate::payments::journal::{Open, Record, Stage};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
@@ -379,12 +379,13 @@ impl Wallet {
         Ok(paid)
     }
 
-    /// Ends the records whose coins a final transaction has spent. A cancellation frees the ids that it has not used.
+    /// Ends the records whose coins a final transaction has spent. A cancellation frees the ids that it has not used,
+    /// and an id whose coin is spent needs no record.
     pub(super) async fn end_defeated(&self, mut open: Open<'_>, winner: &TransactionBody) -> Result<(), Error> {
         let is_defeated =
             |record: &Record| record.is_idle() && !record.live().is_empty() && defeats(winner, record.live());
         while let Some(record) = open.take(is_defeated) {
-            if is_cancellation(winner) {
+            if is_cancellation(winner) || record.live().iter().any(|attempt| shares_id(&attempt.body, winner)) {
                 self.journal.remove(record).await?;
             } else {
                 self.journal.defeat(record).await?;

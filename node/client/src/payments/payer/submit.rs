@@ -4,7 +4,7 @@ use super::old_ids::pays_order;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, is_cancellation, rejected};
-use crate::keys::{Draft, has_id_coin, unsigned};
+use crate::keys::{Draft, has_id_coin, shares_id, unsigned};
 use crate::payments::journal::{Author, Open, Record, Stage};
 use crate::payments::order::{Kind, without_change};
 use crate::{Chain, Error, Order, Paid, Remedy};
@@ -190,7 +190,8 @@ impl Wallet {
             Settled::Paid(paid) => paid,
             Settled::Defeated(winner) => {
                 self.end_defeated(self.journal.lock().await?, &winner).await?;
-                let is_same = self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
+                let is_same = !submission.is_list && shares_id(&transaction.body, &winner)
+                    || self.journal.lock().await?.are_attempts(txid, winner.txid()).await?;
                 return Err(match is_same {
                     true if is_cancellation(&winner) => Error::Cancelled(winner.txid()),
                     true => Error::AlreadyPaid(winner.txid()),

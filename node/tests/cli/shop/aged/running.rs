@@ -32,7 +32,14 @@ impl Aged {
     pub fn write(plan: Plan) -> Self {
         let home = tempfile::tempdir().unwrap();
         let past = plan.write(&home.path().join("written"));
-        let net = Net { node: None, genesis: past.genesis.clone(), port: Port::reserve(), peer: String::new(), home };
+        let net = Net {
+            node: None,
+            genesis: past.genesis.clone(),
+            port: Port::reserve(),
+            peer: String::new(),
+            home,
+            rules_max: 0,
+        };
         for (number, key) in (1..).zip(&past.validators) {
             let directory = net.path(&format!("net/node-{number}"));
             std::fs::create_dir_all(&directory).unwrap();
