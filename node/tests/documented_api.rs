@@ -15,12 +15,12 @@ use std::time::Duration;
 use timecoin_client::wallet::{BuildError, Draft, PaymentRequest, Phrase};
 use timecoin_client::watch::{Incoming, Watcher};
 use timecoin_client::{Address, Balance, Chain, Client, Error, Invoice, InvoiceState, InvoiceStatus};
-use timecoin_client::{Observer, Order, Paid, Signer, Trust, Wallet};
+use timecoin_client::{IdKey, List, Observer, Order, Paid, Row, Signer, Trust, Wallet};
 use timecoin_node::config::{Effective, Sources, load};
 use timecoin_node::network::{Behaviour, NetworkError, Notice, swarm_config};
 use timecoin_node::node::{Node, NodeBuilder, NodeError, NodeEvent, NodeHandle};
 use timecoin_node::view::{Outcome, SubmitError, View, ViewEvent};
-use timecoin_protocol::address::NetworkKind;
+use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Admitted, Status};
 use timecoin_protocol::genesis::Genesis;
@@ -148,11 +148,20 @@ async fn node_signatures(node: &Node, view: &View, payment: Transaction) -> Fall
 #[expect(dead_code, reason = "these items only have to keep their types")]
 async fn wallet_signatures(wallet: &Wallet, order: &Order, observer: &mut (impl Observer + Send)) -> Fallible {
     let _: fn(Wallet, Arc<dyn Signer>) -> Wallet = Wallet::with_signer;
+    let _: fn(Wallet, IdKey) -> Wallet = Wallet::with_id_key;
+    let _: fn(&Wallet) -> Option<IdKey> = Wallet::id_key;
+    let _: IdKey = IdKey::PUBLIC.to_string().parse()?;
+    let _: fn(Owner, Amount) -> Row = Row::new;
     let _: fn(&mut Draft, &[SecretKey]) = Draft::sign;
     let _: fn(&Draft, GenesisHash) -> Result<(), Error> = Draft::check_network;
     let _: fn(&Draft, Option<Amount>) -> Result<(), BuildError> = Draft::check_fee;
     let _: fn(&Error) -> Option<String> = Error::hint;
     sent::<Result<Paid, Error>>(wallet.pay_observed(order, observer)).await?;
+    let mut row: Row = Row::new(wallet.home(), Amount(1_000));
+    row.memo = String::new();
+    row.id = None::<String>;
+    let list: List = List::new("wages", vec![row]);
+    sent::<Result<Vec<Txid>, Error>>(wallet.pay_list(&list, observer)).await?;
     sent::<Result<Draft, Error>>(wallet.draft(order, observer)).await?;
     sent::<Result<Address, Error>>(wallet.new_address()).await?;
     sent::<Result<(), Error>>(wallet.skip_addresses(1_usize)).await?;

@@ -24,10 +24,14 @@ export type ErrorCode =
   | "already-paid"
   /** A part of this was paid before, as by `txid`. */
   | "partly-paid"
-  /** A copy of the wallet with other records has made an equal payment, `txid`. */
+  /** The wallet has payments that these records lack, such as `txid`, and they may be for ids from before rule set 5. */
   | "paid-by-copy"
   /** The id belongs to a payment with other contents. */
   | "id-in-use"
+  /** The id was cancelled by `txid`, and can never be paid. */
+  | "id-cancelled"
+  /** The id was paid or cancelled, and no receipt shows which. Book it neither way, and take no new id. */
+  | "id-used"
   /** The call depends on the unfinished payment `txid`. */
   | "unfinished"
   /** Other payments hold the money. Try again later. */
@@ -247,7 +251,10 @@ export interface WaitOptions extends Abortable {
 }
 
 export interface PayOptions extends Abortable {
-  /** The payment's name, of up to 200 bytes. It is sent to nobody. Within the same records, an id pays once, for ever. */
+  /**
+   * The payment's name, of up to 200 bytes. An id pays once, for ever. From rule set 5 on, the network enforces that for
+   * all copies of the wallet, for the fee of one more output. It sees only a keyed hash of the id.
+   */
   id?: string;
   /** The highest fee. The default is ten times the fee at the lowest rate, and at least 0.1 TIME. */
   maxFee?: bigint;
@@ -255,10 +262,33 @@ export interface PayOptions extends Abortable {
   feeRate?: number;
   /** The longest wait for the wallet's other payments (`busy`) and for finality together. The default is a minute. */
   timeoutMs?: number;
-  /** Pays despite `already-paid` or `paid-by-copy`. It needs an id, which still pays only once. */
+  /**
+   * Pays despite `already-paid`, and accepts for good the payments that `paid-by-copy` or `missing-blocks` is about. It
+   * needs an id. One that the records or the network know still pays only once.
+   */
   again?: boolean;
-  /** After `paid-by-copy`: records that payment as the one of this id, and pays nothing. */
+  /**
+   * After `paid-by-copy`: records that payment as the one of this id, and pays nothing. It is refused where the network
+   * knows all ids of the wallet.
+   */
   paidBy?: string | null;
+}
+
+export interface PublishOptions extends Abortable {
+  /** The highest sum of all fees. The default is 0, so a call without it only learns the fee. */
+  maxFee?: bigint;
+  /** Units per byte. The default is the least that the node asks for. */
+  feeRate?: number;
+  /** The longest wait for each transaction. The default is a minute. */
+  timeoutMs?: number;
+  /** Accepts the wallet's payments that the records lack, or that no node shows. Their ids can then be paid again. */
+  again?: boolean;
+}
+
+export interface Published {
+  /** The number of ids that this call has written to the chain. */
+  ids: number;
+  fee: bigint;
 }
 
 export interface Order extends PayOptions {
@@ -358,9 +388,9 @@ export interface Wallet {
   /** Pays a `timecoin:` link once. Without an id, a repeated call fails with `already-paid`. */
   payRequest(link: string, options?: PartOptions): Promise<Paid>;
   /**
-   * Returns the fee that {@link Wallet.payRequest} would cost now. An id adds less than 8,192 units. It fails with
-   * `invalid-input` if the payment would have to merge coins first. With `"all"`, it is the fee for spending all coins
-   * that fit a transaction.
+   * Returns the fee that {@link Wallet.payRequest} would cost now. It leaves out the price of an id: that of one more
+   * output, or less than 8,192 units below rule set 5. It fails with `invalid-input` if the payment would have to merge
+   * coins first. With `"all"`, it is the fee for spending all coins that fit a transaction.
    */
   estimateFee(link: string, options?: Abortable & { amount?: bigint | "all" }): Promise<bigint>;
   /** Returns the amount that a voucher's link would bring, according to the node. */
@@ -374,10 +404,18 @@ export interface Wallet {
   refund(txid: string, options?: PartOptions): Promise<Paid>;
   /** Returns the payments whose outcome is unknown, or has not reached a caller. */
   unfinished(options?: Abortable): Promise<Unfinished[]>;
-  /** Stops an unfinished payment, by spending its coins back for a fee. Returns when that is proven. */
+  /**
+   * Stops an unfinished payment, by spending its coins back for a fee. Returns when that is proven. From rule set 5 on,
+   * this closes the payment's id for good.
+   */
   cancel(txid: string, options?: Abortable & { timeoutMs?: number }): Promise<void>;
   /** Drops the record of an unfinished payment. If it was not final yet, it can still become so. */
   forget(txid: string, options?: Abortable): Promise<void>;
+  /**
+   * Writes the ids that only these records know to the chain, so that no copy of the wallet pays them again. It needs
+   * rule set 5. Unless `maxFee` covers the fee, it fails with `fee-too-high`, and names it. Repeating it is safe.
+   */
+  publish(options?: PublishOptions): Promise<Published>;
 }
 
 /** Connects to the first node that is on the expected network. */

@@ -160,7 +160,12 @@ fn the_rehearsal_of_a_payout_pays_once() {
     follow(&mut site, &PAYOUTS.replace("time-cli send", "time-cli send --dev"), &Port::reserve());
 
     site.run("time-cli --keystore new-wallet.json wallet create --network devnet");
-    follow(&mut site, section(KEYS, "Keep the paid ids"), &Port::reserve());
-    let repeated = site.output("time-cli --keystore new-wallet.json send $PAYEE 1.5 --id payout-17 --memo payout-17");
+    site.run("time-cli send --dev $(time-cli --keystore new-wallet.json address) 10");
+    // No terminal answers the question here.
+    let page = section(KEYS, "Keep the paid ids").replace("wallet publish", "wallet publish --yes");
+    follow(&mut site, &page, &Port::reserve());
+    let repeated = site.output("time-cli --keystore new-wallet.json send $PAYEE 1.5 --id payout-17");
     assert!(repeated.contains("an earlier try paid this"), "{repeated}");
+    site.run("cp new-wallet.json copy.json");
+    site.refused("time-cli --keystore copy.json send $PAYEE 1.5 --id payout-17", 7, &["outcome is unknown"]);
 }

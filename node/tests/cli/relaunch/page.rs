@@ -165,10 +165,13 @@ fn after_two_of_four_validators_are_destroyed_under_load_every_receipt_is_in_the
 
     let reader = &mut operators[..1];
     reader[0].run(&format!("export TXID={}", in_no_block[0]));
-    follow(reader, wallets);
+    let (moving, publishing) = wallets.split_at(wallets.rfind("```sh").unwrap());
+    follow(reader, moving);
     assert_eq!(reader[0].ran.out, "1\n");
     reader[0].run("time-cli --json send $PAYOUT 4000 --wait 100");
     assert!(reader[0].ran.json()["final_in_ms"].is_u64(), "{}", reader[0].ran.out);
+    follow(reader, &publishing.replace("wallet publish", "wallet publish --yes"));
+    assert!(reader[0].ran.out.starts_with("published"), "{}", reader[0].ran.out);
 
     let config = std::fs::read_to_string(node.join("data/old-chain/config.toml")).unwrap();
     assert!(config.contains("\"127.0.0.1:24111\"") && config.contains("\"127.0.0.1:24113\""));
