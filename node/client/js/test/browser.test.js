@@ -133,10 +133,11 @@ test("a tab that is stuck within a transaction is named, and closing it helps", 
 
 test("a client goes on after the browser has closed its database", async () => {
   const [tab, to] = [await funded(), await net.address()];
-  await tab.pay("a", to);
+  const txid = await tab.pay("a", to);
+  assert.match(txid, /^\w{64}$/);
   await tab.call("Storage.clearDataForOrigin", { origin: site, storageTypes: "indexeddb" });
-  // The records are gone too, so the earlier payment is that of a copy.
-  await until("a new database", async () => await tab.pay("a", to) === "paid-by-copy");
+  // The records are gone too, so only the network knows the id.
+  await until("a new database", async () => await tab.pay("a", to) === txid);
   assert.match(await tab.pay("b", to, { memo: "b" }), /^\w{64}$/);
   assert.equal(await net.money(to), 2000n);
 });

@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { checkReceipt, createRequest, deriveAddresses, DEV_PHRASE, TIME } from "timecoin";
+import { checkReceipt, createRequest, deriveAddresses, DEV_PHRASE, formatAmount, TIME } from "timecoin";
 import { dev, directory, fails, hoarder, PAYEE, proxy, until } from "./support.js";
 
 // Each block costs four validators processor time, and payments need none to be final.
@@ -109,8 +109,8 @@ test("a payment with the contents of a paid request needs `again`", async () => 
 
 // Regression test: the coins could be newer than the search, so the copy's change paid the order again.
 test("a request or an id is paid once, whenever a copy pays it", async () => {
-  for (const method of ["listunspent", "getaddresshistory"]) {
-    for (const isRequest of [true, false]) {
+  for (const [isRequest, search] of [[true, "getaddresshistory"], [false, "getids"]]) {
+    for (const method of ["listunspent", search]) {
       const [{ wallet }, to] = [await net.funded(), await net.address()];
       const request = await link(to);
       const pay = (payer, options) =>
@@ -124,8 +124,9 @@ test("a request or an id is paid once, whenever a copy pays it", async () => {
       });
       const slow = await (await net.connect({ rpc })).openWallet(wallet.phrase());
       // With another fee, the two do not build the same transaction.
-      const error = await fails(pay(slow, { feeRate: 100 }), isRequest ? "already-paid" : "paid-by-copy");
-      assert.deepEqual([error.txid, await net.money(to)], [(await byCopy).txid, 2n * TIME]);
+      const late = pay(slow, { feeRate: 100 });
+      const { txid } = await (isRequest ? fails(late, "already-paid") : late);
+      assert.deepEqual([txid, await net.money(to)], [(await byCopy).txid, 2n * TIME]);
     }
   }
 });
@@ -171,18 +172,74 @@ test("refunds stay within their payment", async () => {
   await fails(shop.refund(txid, { id: "third", amount: TIME }), "already-paid");
 });
 
-test("a wallet without its records finds its addresses, and stops at its earlier payment", async () => {
+test("a wallet without its records finds its addresses, and the payments of its ids", async () => {
   const [{ wallet }, to] = [await net.funded(), await net.address()];
   const second = await wallet.newAddress();
   await net.cli("send", second, "7");
   const order = { id: "rent", to, amount: TIME };
   const { txid } = await wallet.pay(order);
   const copy = await (await net.connect()).openWallet(wallet.phrase());
-  assert.equal((await fails(copy.pay(order), "paid-by-copy", "`paidBy`")).txid, txid);
+  await fails(copy.pay({ ...order, paidBy: txid }), "invalid-input", "the network knows all ids");
+  await fails(copy.pay({ ...order, amount: 2n * TIME }), "id-in-use");
+  const repeated = await copy.pay({ ...order, again: true });
+  assert.deepEqual([repeated.txid, repeated.earlier], [txid, true]);
   assert.deepEqual([await copy.addresses(), await copy.balance()], [[wallet.address, second], await wallet.balance()]);
-  assert.notEqual((await copy.pay({ ...order, id: "other", again: true })).txid, txid);
-  assert.equal((await copy.pay({ ...order, paidBy: txid })).txid, txid);
+  assert.notEqual((await copy.pay({ ...order, id: "other" })).txid, txid);
   assert.equal(await net.money(to), 2n * TIME);
+});
+
+test("a restored wallet does not pay an id again at a node that lacks its payment", async () => {
+  const [{ wallet }, to] = [await net.funded(), await net.address()];
+  const order = { id: "rent", to, amount: TIME };
+  await wallet.pay(order);
+  // A node that has pruned the block knows only that the coin is spent.
+  const rpc = await proxy(net.rpc, async (call, honest) => {
+    const answer = await honest();
+    if (call.method !== "getids") return answer;
+    return JSON.parse(JSON.stringify(answer, (key, value) => key === "txid" ? null : value));
+  });
+  const restored = await (await net.connect({ rpc })).openWallet(wallet.phrase());
+  await fails(restored.pay(order), "id-used", "the outcome is unknown");
+  await fails(restored.pay({ ...order, again: true }), "id-used");
+  assert.equal(await net.money(to), TIME);
+});
+
+test("old ids stop a copy until they are published, for a fee that the caller has allowed", async () => {
+  const old = await dev("--rules=4", "--validators=1", "--epoch-blocks=15");
+  await until("rule set 5", async () => (await old.call("getblockchaininfo")).rules.set >= 5);
+  const [{ wallet, storage }, to] = [await old.funded(), await old.address()];
+  const open = async (options) => (await old.connect(options)).openWallet(wallet.phrase());
+  // The change cannot be held up, so a proxy hides it.
+  const rpc = await proxy(old.rpc, async (call, honest) => {
+    const answer = await honest();
+    if (call.method === "getblockchaininfo") answer.result.rules.set = 4;
+    return answer;
+  });
+  const early = await open({ rpc, storage });
+  const order = { id: "rent", to, amount: TIME };
+  const { txid } = await early.pay(order);
+  await fails(early.publish({ maxFee: TIME }), "invalid-input", "rule set 5");
+
+  const copy = await open();
+  assert.equal((await fails(copy.pay(order), "paid-by-copy", "`paidBy`")).txid, txid);
+  await fails(copy.publish({ maxFee: TIME }), "paid-by-copy");
+  assert.equal((await copy.pay({ ...order, paidBy: txid })).txid, txid);
+
+  const before = await old.money(wallet.address);
+  const { message } = await fails(wallet.publish(), "fee-too-high");
+  await fails(wallet.publish({ maxFee: 1n }), "fee-too-high");
+  assert.equal(await old.money(wallet.address), before);
+  const { ids, fee } = await wallet.publish({ maxFee: TIME, feeRate: 1, timeoutMs: 90_000 });
+  assert.deepEqual([ids, await old.money(wallet.address)], [1, before - fee]);
+  assert.ok(message.includes(`${formatAmount(fee)} TIME`), message);
+  assert.deepEqual(await wallet.publish(), { ids: 0, fee: 0n });
+
+  const restored = await open();
+  await fails(restored.pay(order), "id-used");
+  assert.equal((await wallet.pay(order)).txid, txid);
+  await restored.pay({ ...order, id: "other" });
+  assert.equal(await old.money(to), 2n * TIME);
+  await old.node.kill();
 });
 
 test("a payment with an unknown outcome is listed, and can be repeated, cancelled or forgotten", async () => {
@@ -199,6 +256,8 @@ test("a payment with an unknown outcome is listed, and can be repeated, cancelle
   assert.ok(date instanceof Date);
   await wallet.cancel(txid);
   assert.equal(await net.call("sendrawtransaction", kept[0].params[0]), undefined);
+  const copy = await (await net.connect()).openWallet(wallet.phrase());
+  for (const payer of [wallet, copy]) await fails(payer.pay(order("cancelled")), "id-cancelled");
 
   await lost("repeated");
   await fails(wallet.cancel((await wallet.pay(order("repeated"))).txid), "already-paid", "too late");
