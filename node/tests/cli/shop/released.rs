@@ -17,6 +17,20 @@ fn validator(home: &Path, number: u8) -> Command {
     Node::command(&directory)
 }
 
+fn unpack(archive: &[u8]) -> tempfile::TempDir {
+    let home = tempfile::tempdir().unwrap();
+    tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(&home).unwrap();
+    home
+}
+
+/// Returns a command that uses the first node of a stored network.
+fn client(home: &Path, node: &Node, line: &str) -> Command {
+    let mut cli = time_cli(home, line);
+    cli.env("TIME_CLI_RPC", node.rpc());
+    cli.env("TIME_CLI_COOKIE", "net/node-1/data/rpc.cookie").env("TIME_CLI_PASSPHRASE_FILE", "passphrase.txt");
+    cli
+}
+
 /// A stored network that runs again.
 struct Stored {
     first: Node,
@@ -27,8 +41,7 @@ struct Stored {
 impl Stored {
     /// Starts the network, waits for two new blocks, and checks the stored receipts.
     fn start(archive: &[u8]) -> Self {
-        let home = tempfile::tempdir().unwrap();
-        tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(&home).unwrap();
+        let home = unpack(archive);
         let first = Node::start(&mut validator(home.path(), 1));
         let others = [2, 3, 4].map(|number| first.join(validator(home.path(), number)));
         let net = Self { first, _others: others, home };
@@ -43,10 +56,7 @@ impl Stored {
     }
 
     fn cli(&self, line: &str) -> Command {
-        let mut cli = time_cli(self.home.path(), line);
-        cli.env("TIME_CLI_RPC", self.first.rpc());
-        cli.env("TIME_CLI_COOKIE", "net/node-1/data/rpc.cookie").env("TIME_CLI_PASSPHRASE_FILE", "passphrase.txt");
-        cli
+        client(self.home.path(), &self.first, line)
     }
 }
 
@@ -81,10 +91,7 @@ fn wallet_receipts_and_watcher_of_dd84637_continue() {
 /// Unpacks a network that has a group's payment in its blocks. The group's wallet has drafted a list of 300 rows, which
 /// one member has signed.
 fn with_group() -> tempfile::TempDir {
-    let home = tempfile::tempdir().unwrap();
-    let archive: &[u8] = include_bytes!("../../data/network-blocks-13.tar.zst");
-    tar::Archive::new(ruzstd::decoding::StreamingDecoder::new(archive).unwrap()).unpack(&home).unwrap();
-    home
+    unpack(include_bytes!("../../data/network-blocks-13.tar.zst"))
 }
 
 #[test]
@@ -104,11 +111,7 @@ fn blocks_13_a_group_and_its_half_signed_list_continue() {
     let home = with_group();
     let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
     node.await_blocks(2);
-    let cli = |line: &str| {
-        let mut cli = time_cli(home.path(), line);
-        cli.env("TIME_CLI_RPC", node.rpc()).env("TIME_CLI_COOKIE", "net/node-1/data/rpc.cookie");
-        run(cli.env("TIME_CLI_PASSPHRASE_FILE", "passphrase.txt")).ok()
-    };
+    let cli = |line: &str| run(&mut client(home.path(), &node, line)).ok();
     let stored = cli("--json gettransaction 7e3689782d6f5ed08b9f5f296557449017f2b7012ba5c9b99fb6522cfe356a95").json();
     assert_eq!(stored["groups"][0]["need"], 2);
 
@@ -119,4 +122,34 @@ fn blocks_13_a_group_and_its_half_signed_list_continue() {
     let again = cli("--keystore team.json send-many list.csv --id payroll --yes --unsigned again.json");
     assert!(again.out.contains("earlier tries paid them"), "{}", again.out);
     assert!(!home.path().join("again.json").exists(), "every row is paid");
+}
+
+/// `wallet.json` has paid an id and a list with ids in its rows, closed an id, and published. Its watch-only copy has
+/// stopped one list and drafted another.
+#[test]
+fn ids_lists_and_drafts_with_id_coins_continue() {
+    let home = unpack(include_bytes!("../../data/wallets-with-ids.tar.zst"));
+    let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
+    node.await_blocks(2);
+    let cli =
+        |wallet: &str, line: &str| run(&mut client(home.path(), &node, &format!("--keystore {wallet}.json {line}")));
+    let balance = || cli("wallet", "--json balance").json()["spendable"].as_u64().unwrap();
+    let (before, rows) = (balance(), std::fs::read_to_string(home.path().join("wages.csv")).unwrap());
+    let payee = rows.split(',').next().unwrap();
+    let invoices = "send-many named.csv --memo-column 3 --yes --id";
+    // Without a journal, only an unchanged key of ids finds the coins.
+    for state in ["", "--state-dir empty"] {
+        cli("wallet", &format!("send {payee} 1 --id rent --memo january {state}")).ok();
+        cli("wallet", &format!("send {payee} 1 --id wrong {state}")).fails_with("was cancelled by");
+        cli("wallet", &format!("{invoices} invoices --id-column ref {state}")).ok();
+    }
+    cli("wallet", &format!("{invoices} other")).fails_with("invoice-1");
+    assert_eq!(balance(), before);
+
+    cli("public", "send-many wages.csv --id bonus --yes --unsigned bonus.json").fails_with("this list was stopped");
+    assert!(cli("public", "unfinished").ok().out.contains("list wages: 0 of 300 rows"));
+    cli("wallet", "sign wages.json --yes --list wages.csv").ok();
+    cli("public", "submit wages.json").ok();
+    assert_eq!(cli("public", "unfinished").first_line(), "no unfinished payments");
+    assert_eq!(before - balance(), 7_515_000_000 + 6_029_584);
 }
