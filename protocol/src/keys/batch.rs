@@ -1,8 +1,7 @@
 //! Checks many signatures with one equation (`SPEC.md` K-3).
 //!
 //! Half of that work is decompressing two points for each signature, its key `A` and its nonce `R`. A nonce comes only
-//! once, but validators and busy payers sign again and again, so their keys are cached. That is the only reason for
-//! not calling the batch verifier of ed25519-zebra, which the tests hold this one against.
+//! once, but validators and busy payers sign again and again, so their keys are cached.
 
 use super::{PublicKey, SignatureCheck};
 use alloc::vec::Vec;
@@ -12,7 +11,6 @@ use curve25519_dalek::scalar::Scalar;
 use curve25519_dalek::traits::{IsIdentity, VartimeMultiscalarMul};
 use hashbrown::HashMap;
 use rand_core::CryptoRng;
-use sha2::{Digest, Sha512};
 
 /// Maximum number of cached keys. They fill a table of 0.8 MB.
 const KEYS_MAX: usize = 3_500;
@@ -50,16 +48,12 @@ impl KeyCache {
         let mut terms = Vec::with_capacity(2 * checks.len() + 1);
         let mut key_factors = Vec::with_capacity(checks.len());
         let mut base_factor = Scalar::ZERO;
-        for SignatureCheck { key, digest, signature } in checks {
-            let (r, s) = (signature.0.first_chunk::<32>()?, signature.0.last_chunk::<32>()?);
-            let s = Option::<Scalar>::from(Scalar::from_canonical_bytes(*s))?;
-            // The hash covers the bytes as they were sent, even if they are not canonical.
-            let hash = Sha512::new().chain_update(r).chain_update(key.0).chain_update(digest).finalize();
-            let k = Scalar::from_bytes_mod_order_wide(&hash.into());
+        for check in checks {
+            let (r, s, k) = check.decode()?;
             let z = coefficient(rng);
             base_factor -= z * s;
-            terms.push((z, CompressedEdwardsY(*r).decompress()?));
-            key_factors.push((key, z * k));
+            terms.push((z, r));
+            key_factors.push((&check.key, z * k));
         }
         // Signatures of one key share its term.
         key_factors.sort_unstable_by_key(|(key, _)| *key);

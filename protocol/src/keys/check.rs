@@ -3,7 +3,11 @@
 use super::{KeyCache, PublicKey, Signature};
 use alloc::vec;
 use alloc::vec::Vec;
+use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
+use curve25519_dalek::scalar::Scalar;
+use curve25519_dalek::traits::IsIdentity;
 use rand_core::CryptoRng;
+use sha2::{Digest, Sha512};
 
 /// One signature to check: `signature` by `key` over `digest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -16,11 +20,24 @@ pub struct SignatureCheck {
     pub signature: Signature,
 }
 
-/// Returns whether one signature is valid by ZIP-215 (K-2).
+impl SignatureCheck {
+    /// Returns `R`, `s` and `k` of the equation, or `None` if the signature does not decode (K-2).
+    pub(super) fn decode(&self) -> Option<(EdwardsPoint, Scalar, Scalar)> {
+        let (r, s) = (self.signature.0.first_chunk::<32>()?, self.signature.0.last_chunk::<32>()?);
+        let s = Option::<Scalar>::from(Scalar::from_canonical_bytes(*s))?;
+        // The hash covers the bytes as they were sent, even if they are not canonical.
+        let hash = Sha512::new().chain_update(r).chain_update(self.key.0).chain_update(self.digest).finalize();
+        Some((CompressedEdwardsY(*r).decompress()?, s, Scalar::from_bytes_mod_order_wide(&hash.into())))
+    }
+}
+
+/// Returns whether one signature is valid by ZIP-215 (K-2): `[8]([s]B - [k]A - R) = 0`.
 #[must_use]
 pub fn verify(check: &SignatureCheck) -> bool {
-    let signature = ed25519_zebra::Signature::from(check.signature.0);
-    ed25519_zebra::VerificationKey::try_from(check.key.0).is_ok_and(|key| key.verify(&signature, &check.digest).is_ok())
+    let (Some(key), Some((r, s, k))) = (CompressedEdwardsY(check.key.0).decompress(), check.decode()) else {
+        return false;
+    };
+    (EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &-key, &s) - r).mul_by_cofactor().is_identity()
 }
 
 /// Returns whether all signatures are valid, with the same result as calling [`verify`] on

@@ -1,9 +1,10 @@
 //! Keys, signing and signature verification (`SPEC.md` K-1…K-4).
 //!
-//! Signing follows RFC 8032 (ed25519-dalek). Verification follows ZIP-215 (ed25519-zebra, and `batch.rs`), the only
+//! Signing follows RFC 8032 (ed25519-dalek). Verification follows ZIP-215 (`check.rs` and `batch.rs`), the only
 //! rules under which single and batch checks are known to agree on every input. The checks of
 //! ed25519-dalek are not used: they disagree on small-order and mixed-order points, so one crafted
-//! signature could split the network.
+//! signature could split the network. The tests hold both checks against ed25519-zebra. That crate has no cache of keys,
+//! and would force 38 kB of tables into the WebAssembly modules.
 
 mod batch;
 mod check;
