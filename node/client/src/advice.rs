@@ -54,13 +54,14 @@ impl Error {
             ),
             Self::AlreadyPaid(_) => Some("add --again to pay it a second time".to_owned()),
             Self::PaidByCopy(_) => Some(
-                "repeat the command of each that had an id, with --paid-by TXID. Then accept the rest with --again, once. \
-                 From rule set 5 on, `time-cli wallet publish` ends these questions"
+                "repeat the command of each that had an id, with --paid-by TXID. Then accept the rest with --again, \
+                 once. These questions end after `time-cli wallet publish`, which needs rule set 5"
                     .to_owned(),
             ),
             Self::Unaccounted(_) => Some(
-                "add an archive node to --rpc. If this state directory has made all payments with ids, add --again, \
-                 once. From rule set 5 on, `time-cli wallet publish` ends these questions"
+                "for missing blocks, add an archive node to --rpc. If this state directory has made all payments with \
+                 ids, add --again, once. These questions end after `time-cli wallet publish`, which needs rule \
+                 set 5"
                     .to_owned(),
             ),
             Self::IdUsed { .. } => Some(

@@ -3,9 +3,9 @@
 use super::failure::Failure;
 use super::session::Session;
 use super::values::{Arguments, amount, date, memo, object, payees, required, text};
-use crate::keys::{BuildError, format_time};
-use crate::payments::payer::PayFailure;
-use crate::{Address, Earlier, Error, Invoice, Observer, Order, Paid, Wallet};
+use crate::keys::BuildError;
+use crate::payments::payer::{PayFailure, Witness};
+use crate::{Address, Error, Invoice, Order, Paid, Wallet};
 use futures::future::{FutureExt, join};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -14,26 +14,6 @@ use timecoin_protocol::hash::Txid;
 
 /// Default of the longest wait for a cancellation.
 const CANCEL_WAIT: Duration = Duration::from_secs(60);
-
-/// The warnings of one payment.
-#[derive(Default)]
-struct Witness {
-    warnings: Vec<String>,
-    earlier: Option<Earlier>,
-}
-
-impl Observer for Witness {
-    fn earlier(&mut self, earlier: &Earlier) -> bool {
-        let [paid, due] = [earlier.paid, earlier.due].map(format_time);
-        self.warnings.push(format!("{paid} of {due} TIME were paid before, as by {}", earlier.txid));
-        self.earlier = Some(*earlier);
-        true
-    }
-
-    fn warning(&mut self, text: &str) {
-        self.warnings.push(text.to_owned());
-    }
-}
 
 /// Returns the longest wait for finality. It is never zero, so a result is always proven.
 fn timeout(arguments: &mut Arguments) -> Result<Option<Duration>, Error> {

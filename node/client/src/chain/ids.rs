@@ -6,7 +6,6 @@
 use super::history::{PROOFS_AT_ONCE, payers};
 use crate::rpc::Presence;
 use crate::{Chain, Error, Paid};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_api::IdSpend;
 use timecoin_protocol::hash::Txid;
@@ -58,10 +57,12 @@ impl Chain {
     async fn id_uses_at_one_node(&self, coins: &[OutPoint]) -> Result<Vec<IdUse>, Error> {
         let spends = self.id_spends(coins).await?;
         let finals = spends.iter().flatten().filter(|spend| spend.status.is_final());
-        let spenders: BTreeSet<Txid> = finals.filter_map(|spend| spend.txid).collect();
+        let mut spenders = Vec::from_iter(finals.filter_map(|spend| spend.txid));
+        spenders.sort_unstable();
+        spenders.dedup();
         // The coins come from the receipts, since the node may have named any final transaction.
-        let mut proven = BTreeMap::new();
-        for txids in Vec::from_iter(spenders).chunks(PROOFS_AT_ONCE) {
+        let mut proven = Vec::new();
+        for txids in spenders.chunks(PROOFS_AT_ONCE) {
             for (body, proof) in self.prove_all(txids, Presence::Expected).await?.into_iter().flatten() {
                 let paid = Arc::new(Paid::earlier(body, proof));
                 // A publication does not say whether an id was paid or cancelled.
@@ -70,8 +71,10 @@ impl Chain {
                 }
             }
         }
-        let state = |(coin, spend): (&OutPoint, Option<IdSpend>)| match (proven.get(coin), spend) {
-            (Some(paid), _) => IdUse::Final(Arc::clone(paid)),
+        proven.sort_unstable_by_key(|(coin, _)| *coin);
+        let spender = |coin: &OutPoint| proven.get(proven.binary_search_by_key(coin, |(coin, _)| *coin).ok()?);
+        let state = |(coin, spend): (&OutPoint, Option<IdSpend>)| match (spender(coin), spend) {
+            (Some((_, paid)), _) => IdUse::Final(Arc::clone(paid)),
             (None, None) => IdUse::Unspent,
             (None, Some(IdSpend { status, txid: Some(txid), .. })) if !status.is_final() => IdUse::Pending(txid),
             (None, Some(spend)) => IdUse::Unknown(spend.height.map(|height| height.0)),

@@ -36,6 +36,7 @@ impl InheritArgs {
         output.result(&json!({"ids": inherited.ids}), || {
             format!("{} {} paid id(s); this wallet does not pay them again", styled(GOOD, "inherited"), inherited.ids)
         });
+        output.note("next: `time-cli wallet publish`, so that a copy of this wallet does not pay them either");
         Ok(Exit::Ok)
     }
 }

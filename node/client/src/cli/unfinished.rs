@@ -231,7 +231,8 @@ impl CancelArgs {
                 let Some(by) = Box::pin(self.cancel_id(wallet, id, &options, file, output)).await? else {
                     return Ok(());
                 };
-                (format!("the id {id:?} can never be paid, since {by} has closed it"), Some(by))
+                let by_whom = if wallet.regime().await?.has_coins() { "" } else { " with this state directory" };
+                (format!("the id {id:?} can never be paid{by_whom}, since {by} has closed it"), Some(by))
             }
             (None, Some(txid), Some(file)) => {
                 return file.export(wallet, &wallet.draft_cancellation(txid, self.fee_rate).await?, output).await;

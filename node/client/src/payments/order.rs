@@ -243,12 +243,17 @@ impl Order {
     /// Returns whether a transaction does what this order asks for.
     pub(crate) fn fits(&self, body: &TransactionBody) -> bool {
         let has_payee = || body.outputs.first().map(|paid| paid.lock) == self.outputs.first().map(|due| due.lock);
-        body.memo == self.memo
-            && match self.kind {
-                Kind::Everything | Kind::Merge => body.outputs.len() == 1 && has_payee(),
-                _ if self.rest => has_payee(),
-                _ => [&body.outputs, without_change(body)].iter().any(|paid| sums(paid) == sums(&self.outputs)),
-            }
+        match self.kind {
+            Kind::Everything | Kind::Merge => body.memo == self.memo && body.outputs.len() == 1 && has_payee(),
+            _ if self.rest => body.memo == self.memo && has_payee(),
+            _ => self.is_paid_by(body),
+        }
+    }
+
+    /// Returns whether a transaction has this order's memo and outputs, and at most one more.
+    pub(crate) fn is_paid_by(&self, body: &TransactionBody) -> bool {
+        let is_equal = |paid: &&[Output]| sums(paid) == sums(&self.outputs);
+        body.memo == self.memo && [&body.outputs, without_change(body)].iter().any(is_equal)
     }
 
     /// Fails unless the transaction that has used the order's id is its result. A list judges its parts itself.

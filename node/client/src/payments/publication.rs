@@ -4,13 +4,12 @@
 //! with the memo `ids` spend their coins, so that every copy finds them used. The last one also spends a reserved coin,
 //! which ends the [rule for old ids](super::payer) for all copies.
 
-use super::order::{Kind, list_id};
+use super::order::Kind;
 use super::payer::{Prices, Regime};
 use crate::chain::ids::PUBLICATION_MEMO;
 use crate::keys::{PUBLISHED, has_id_coin};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Observer, Order, Wallet};
-use std::collections::BTreeSet;
 use timecoin_protocol::amount::Amount;
 
 /// The transactions that a wallet still has to send.
@@ -24,28 +23,24 @@ pub(crate) struct Publication {
 
 impl Wallet {
     /// Returns every id that the journal shows as used.
-    async fn used_ids(&self) -> Result<BTreeSet<String>, Error> {
-        let mut ids = BTreeSet::new();
-        let mut lists = BTreeSet::new();
+    async fn used_ids(&self) -> Result<Vec<String>, Error> {
+        let (mut ids, mut lists) = (Vec::new(), Vec::new());
         let open = self.journal.peek().await?;
-        open.for_each_payment(|done, is_part| {
-            if is_part {
-                lists.insert(done.id.clone());
-            } else {
-                ids.insert(done.id);
-            }
-        })
-        .await?;
+        open.for_each_payment(|done, is_part| if is_part { lists.push(done.id) } else { ids.push(done.id) }).await?;
         #[cfg(not(target_family = "wasm"))]
         {
+            use super::order::list_id;
             use super::payroll::{Access, ListFiles, Progress};
-            lists.extend(ListFiles::ids(self, false).await?);
+            let lists =
+                std::collections::BTreeSet::from_iter(lists.into_iter().chain(ListFiles::ids(self, false).await?));
             ids.retain(|id| id == list_id(id) || !lists.contains(list_id(id)));
             for id in lists {
                 let files = ListFiles::of(self, &id, Access::Write).await?;
                 ids.extend(Box::pin(Progress::of(files, None)).await?.used_ids());
             }
         }
+        ids.sort_unstable();
+        ids.dedup();
         Ok(ids)
     }
 
@@ -63,7 +58,7 @@ impl Wallet {
             return Err(Error::Limit("the network has no id coins yet; repeat this under rule set 5".to_owned()));
         }
         self.unfinished().await?;
-        let names = Vec::from_iter(self.used_ids().await?);
+        let names = self.used_ids().await?;
         // An attempt without its coin could become final after every copy has stopped looking for such payments.
         for record in
             self.journal.peek().await?.records.iter().filter(|it| it.facts.id.is_some() && it.paid().is_none())

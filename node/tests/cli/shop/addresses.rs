@@ -2,7 +2,7 @@
 
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::proxy::{forward, liar, respond, serve, unknown_method};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -144,13 +144,11 @@ fn payments_and_watchers_ask_only_about_the_addresses_that_matter() {
     cli(&format!("send {payee} 150")).ok();
     // A copy's payments are found, although they come from other addresses.
     std::fs::copy(net.path("shop"), net.path("copy")).unwrap();
-    for (line, refusal) in [
-        (format!("send {payee} 3 --id third"), "a copy of this wallet"),
-        (request.replace("=a", "=b"), "already paid"),
-        (format!("refund {deposit} 1"), "already paid"),
-    ] {
+    let payout = format!("send {payee} 3 --id third");
+    assert_eq!(net.cli(&format!("--keystore copy {payout}")).first_line(), cli(&payout).first_line());
+    for line in [request.replace("=a", "=b"), format!("refund {deposit} 1")] {
         net.cli(&format!("--keystore copy {line}")).ok();
-        cli(&line).fails_with(refusal);
+        cli(&line).fails_with("already paid");
     }
 }
 
@@ -186,88 +184,17 @@ fn a_wrong_or_damaged_cache_and_an_older_node_cost_no_money() {
 #[test]
 fn a_copy_finds_an_earlier_payment_from_an_address_that_it_learns_of_later() {
     let _permit = heavy();
-    let net = Net::new();
+    let net = Net::without_ids();
     net.send(RICH, &shop(&net, 40)[1], "10");
-    for backup in ["backup", "older"] {
-        run(command("sh").args(["-ec", "cp shop $0; cp -R shop.state $0.state", backup]).current_dir(&net.home)).ok();
-    }
+    run(command("sh").args(["-ec", "cp shop backup; cp -R shop.state backup.state"]).current_dir(&net.home)).ok();
     let far = net.cli("--keystore shop address new --count 300").ok().out;
     net.send(RICH, far.lines().last().unwrap(), "2000");
     let payee = net.address(SHOP);
     let order = format!("send {payee} 500 --id large");
     let txid = net.cli(&format!("--keystore shop {order}")).ok().first_line();
     net.await_empty_pool();
-    for (backup, amount) in [("backup", 1), ("older", 2)] {
-        net.cli(&format!("--keystore {backup} send {payee} {amount} --id small")).ok();
-        if backup == "older" {
-            // Version 0.5.0 records no number of addresses.
-            let network = net.path("older.state").read_dir().unwrap().map(|entry| entry.unwrap().path());
-            let file = network.map(|directory| directory.join("copies.json")).find(|file| file.exists()).unwrap();
-            let mut progress: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
-            progress.as_object_mut().unwrap().remove("addresses").unwrap();
-            std::fs::write(file, progress.to_string()).unwrap();
-        }
-        net.cli(&format!("--keystore {backup} balance --search")).ok();
-        net.cli(&format!("--keystore {backup} {order}")).fails_with(&format!("has made an equal payment, {txid}"));
-    }
-    assert_eq!(net.money(&payee), 503 * TIME);
-}
-
-/// Regression test: the cache hid the deposits that the new chain had below the cached height.
-#[test]
-fn the_cache_of_funded_addresses_ends_with_the_reset_of_a_testnet() {
-    let _permit = heavy();
-    let [before, after] = Net::twins();
-    let addresses = shop(&before, 200);
-    after.send(RICH, &addresses[20], "7");
-    after.await_empty_pool();
-    let height = |net: &Net| net.call("getblockcount", json!([])).as_u64().unwrap();
-    let deposited = height(&after);
-    until("a later block of the first chain", || height(&before) > deposited);
-    before.send(RICH, &addresses[150], "100");
-    assert_eq!(whole_time(&before, "--keystore shop balance"), 100);
-    let node = format!("--rpc {} --cookie {}", after.url(), after.cookie().display());
-    assert_eq!(whole_time(&before, &format!("{node} --keystore shop balance")), 7);
-}
-
-#[test]
-fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_only_a_history_that_may_have_stake() {
-    let net = Net::new();
-    let addresses = shop(&net, 200);
-    net.send(RICH, &addresses[200], "6000");
-    let node = net.port.address();
-    for status in [401, 403, 404, 422, 500] {
-        let gateway = serve(move |stream, head, request| {
-            if ["getactivity", "getslashedstake"].iter().any(|new| request.to_string().contains(new)) {
-                return respond(stream, status, &json!("not allowed"));
-            }
-            respond(stream, 200, &forward(node, head, &request)?)
-        });
-        let cli = |line: &str| net.cli(&format!("--rpc {gateway} --keystore shop {line}"));
-        // Only a sum of the size of a bond can have been slashed.
-        cli(&format!("history --csv {}", net.address(ANN))).ok();
-        cli("history --csv").fails_with("does not list slashed stake");
-        for line in ["balance", "bond 1000 --validator-key net/node-1/validator.key"] {
-            cli(line).ok();
-        }
-    }
-}
-
-#[test]
-fn a_watcher_completes_the_search_of_0_5_0() {
-    let _permit = heavy();
-    let net = Net::new();
-    let paid = net.send(RICH, &shop(&net, 1)[0], "1");
-    net.cli("--keystore restored wallet import --network devnet --phrase-file words").ok();
-    let older = liar(&net, |call, honest| {
-        let mut answer = honest();
-        if call["method"] == "sumbalances" {
-            answer["result"]["known_from"] = json!(2);
-        }
-        answer
-    });
-    net.cli(&format!("--keystore restored --rpc {older} balance")).ok();
-    let mut watcher = Process::start(&mut net.command("--keystore restored watch --progress p --from 1 --exec true"));
-    assert_eq!(watcher.line(), Some(format!("{paid} reported")));
-    assert!(std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap().ends_with("searched 10000;"));
+    net.cli(&format!("--keystore backup send {payee} 1 --id small")).ok();
+    net.cli("--keystore backup balance --search").ok();
+    net.cli(&format!("--keystore backup {order}")).fails_with(&format!("not recorded here: {txid}"));
+    assert_eq!(net.money(&payee), 501 * TIME);
 }

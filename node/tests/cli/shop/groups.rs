@@ -270,7 +270,7 @@ fn a_retry_by_one_member_does_not_deny_a_submitted_payment() {
 fn two_pairs_two_drafters_and_a_damaged_surplus_signature_pay_once() {
     let (net, _) = with_team();
     team(&net, "send PAYEE 1 --id a --unsigned pay.json").ok();
-    team(&net, "--state-dir second send PAYEE 1 --id a --unsigned rival.json").ok();
+    team(&net, "--state-dir second send PAYEE 1 --id a --fee-rate 2 --unsigned rival.json").ok();
     sign(&net, 13, "pay.json").ok();
     net.cli(&format!("{} sign pay.json --yes --output other.json", by(12))).ok();
     sign(&net, 11, "pay.json").ok();
@@ -301,7 +301,7 @@ fn a_half_signed_file_is_revoked_by_a_cancellation_and_not_by_forgetting() {
     sign(&net, 11, "b.json").ok();
     team(&net, &format!("cancel {txid} --forget")).ok();
     complete(&net, "b.json").ok();
-    team(&net, "send PAYEE 2 --id b --unsigned again.json").fails_with("an equal payment");
+    team(&net, "send PAYEE 2 --id b --unsigned again.json").fails_with("already paid");
     assert_eq!(paid(&net), 2 * TIME);
 }
 

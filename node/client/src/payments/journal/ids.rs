@@ -31,7 +31,7 @@ pub(super) struct PaidId {
     pub(super) id: String,
     key: String,
     /// The transaction's body, in hexadecimal.
-    body: String,
+    pub(super) body: String,
     proof: record::Proof,
 }
 

@@ -145,12 +145,13 @@ impl Journal {
             let own = open.read(&name).await?.map(|(_, own, _)| own);
             if is_paid_id(&name) {
                 inheritance.ids += 1;
-                let id = crate::json::parse(&text).map(|paid: PaidId| paid.id);
+                let read = |text: &str| crate::json::parse(text).map(|paid: PaidId| (paid.id, paid.body));
+                let (id, body) = read(&text).unzip();
                 let is_begun = open
                     .records
                     .iter()
                     .any(|record| id.is_some() && record.facts.id == id && !record.live().is_empty());
-                if is_begun || own.as_ref().is_some_and(|own| *own != text) {
+                if is_begun || own.as_deref().is_some_and(|own| read(own).unzip().1 != body) {
                     inheritance.clashes.extend(id);
                     continue;
                 }

@@ -120,10 +120,10 @@ impl Wallet {
         let entries = listing.entries.iter().filter(is_wanted).collect();
         let mut sightings = run.sightings.check(&self.chain, entries, &order.memo).await?;
         sightings.retain(|seen| {
-            let is_equal = self.is_own(&seen.body) && order.fits(&seen.body);
+            let is_equal = self.is_own(&seen.body) && order.is_paid_by(&seen.body);
             is_equal || !order.memo.is_empty() && income(&seen.body, payee) > Amount::ZERO && cutoff.admits(seen)
         });
-        let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.fits(&seen.body));
+        let is_found = sightings.iter().any(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body));
         if is_strict || is_found || order.again || is_removed(Safeguard::RequestBlocks) {
             return Ok((sightings, None));
         }
@@ -188,7 +188,7 @@ impl Wallet {
         let (mut others, _) = self.look_up(&self.start(&order).await?).await?;
         let counts = |seen: &Sighting| match request {
             Some(_) => self.is_own(&seen.body) || seen.proven.is_some(),
-            None => self.is_own(&seen.body) && (is_refund || order.fits(&seen.body)),
+            None => self.is_own(&seen.body) && (is_refund || order.is_paid_by(&seen.body)),
         };
         others.retain(|seen| counts(seen) && seen.body != *draft);
         let paid = sum(others.iter().map(|seen| income(&seen.body, payee)));
@@ -242,7 +242,7 @@ impl Wallet {
     ) -> Decision {
         let order = run.order;
         let (payee, amount) = order.payee();
-        if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.fits(&seen.body)) {
+        if let Some(equal) = others.iter().find(|seen| self.is_own(&seen.body) && order.is_paid_by(&seen.body)) {
             return Err(Error::AlreadyPaid(equal.txid));
         }
         let (Some(due), Some(last)) = (order.due, others.last()) else { return Ok(Continue(amount)) };

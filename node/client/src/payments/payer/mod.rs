@@ -52,6 +52,8 @@ pub(crate) use ids::Regime;
 pub use keys::Signer;
 pub(crate) use live::PayFailure;
 pub(crate) use parts::Prices;
+#[cfg(target_family = "wasm")]
+pub(crate) use step::Witness;
 pub use step::{Earlier, Observer};
 pub(crate) use unfinished::Unfinished;
 pub use wallet::Wallet;

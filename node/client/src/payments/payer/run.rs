@@ -3,7 +3,7 @@
 use super::funding::Offer;
 use super::live::PayFailure;
 use super::queue::Place;
-use super::step::{Observer, Run, Step, TURN_WAIT};
+use super::step::{Observer, Run, Step, TURN_WAIT, Witness};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};
 use crate::host::Stopwatch;
@@ -50,7 +50,7 @@ impl Wallet {
     /// [`Error::NotFinal`] if the outcome is unknown, also that of an earlier call with this order. [`Error`] says
     /// what the others mean for the order.
     pub async fn pay(&self, order: &Order) -> Result<Paid, Error> {
-        self.pay_observed(order, &mut ()).await
+        self.pay_observed(order, &mut Witness::default()).await
     }
 
     /// Pays as [`pay`](Self::pay) does, and tells `observer` of each step.
@@ -181,7 +181,7 @@ impl Wallet {
                 return Err(BuildError::FeeTooHigh { paid: needed, fee, max }.into());
             }
         }
-        let End::Paid(paid) = self.drive(&mut merging, &mut ()).await? else {
+        let End::Paid(paid) = self.drive(&mut merging, &mut Witness::default()).await? else {
             return Err(Error::internal("a merge has paid nothing"));
         };
         run.merged.insert(OutPoint { txid: paid.txid, index: 0 });

@@ -6,7 +6,7 @@ use super::wallet::Wallet;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::Sightings;
 use crate::host::Stopwatch;
-use crate::keys::{ADDRESSES_MAX, SelectionError};
+use crate::keys::{ADDRESSES_MAX, SelectionError, format_time};
 use crate::payments::journal::Record;
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
@@ -50,6 +50,27 @@ impl Observer for () {}
 impl<F: FnMut(&Transaction)> Observer for F {
     fn sending(&mut self, transaction: &Transaction) {
         self(transaction);
+    }
+}
+
+/// Collects the warnings of a payment. The library also uses it where `()` would do, since each type of observer adds a
+/// copy of the payer to the WebAssembly modules.
+#[derive(Default)]
+pub(crate) struct Witness {
+    pub(crate) warnings: Vec<String>,
+    pub(crate) earlier: Option<Earlier>,
+}
+
+impl Observer for Witness {
+    fn earlier(&mut self, earlier: &Earlier) -> bool {
+        let [paid, due] = [earlier.paid, earlier.due].map(format_time);
+        self.warnings.push(format!("{paid} of {due} TIME were paid before, as by {}", earlier.txid));
+        self.earlier = Some(*earlier);
+        true
+    }
+
+    fn warning(&mut self, text: &str) {
+        self.warnings.push(text.to_owned());
     }
 }
 

@@ -1,5 +1,6 @@
 //! Payments that are not finished: listing, forgetting and cancelling them.
 
+use super::step::Witness;
 use super::wallet::Wallet;
 use crate::chain::sending::{CANCEL_MEMO, Settled, defeats, is_cancellation};
 use crate::keys::{Draft, has_id_coin};
@@ -117,7 +118,7 @@ impl Wallet {
         }
         if let Some(id) = self.id_to_close(txid).await? {
             let options = Order { fee_rate, wait: wait.max(CANCEL_WAIT_MIN), ..Order::many([]) };
-            return Ok(Some(self.cancel_id(&id, &options, &mut ()).await?.txid));
+            return Ok(Some(self.cancel_id(&id, &options, &mut Witness::default()).await?.txid));
         }
         let attempts = self.attempts_in_doubt(txid, wait.max(CANCEL_WAIT_MIN)).await?;
         let mut spender = None;
@@ -159,7 +160,9 @@ impl Wallet {
     /// As `cancel`.
     pub(crate) async fn draft_cancellation(&self, txid: Txid, fee_rate: Option<u64>) -> Result<Draft, Error> {
         if let Some(id) = self.id_to_close(txid).await? {
-            return self.draft(&Order::cancellation(&id, &Order { fee_rate, ..Order::many([]) }), &mut ()).await;
+            return self
+                .draft(&Order::cancellation(&id, &Order { fee_rate, ..Order::many([]) }), &mut Witness::default())
+                .await;
         }
         let attempts = self.attempts_in_doubt(txid, Duration::MAX).await?;
         let attempt = attempts.last().ok_or_else(|| Error::input(format!("{txid} can never be final as it is")))?;
