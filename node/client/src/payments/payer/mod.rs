@@ -12,7 +12,8 @@
 //! | `earlier` | earlier payments of requests and refunds |
 //! | `ids` | the coins of ids, and the result of a used one |
 //! | `old_ids` | the rule for ids that may have been paid without a coin |
-//! | `funding` | coins and the transaction |
+//! | `selection` | the choice of coins |
+//! | `funding` | the node's offer, and the transaction |
 //! | `stake` | bonds that would lose money |
 //! | `prepare` | the next step, under the journal's lock |
 //! | `live` | the result of a call that fails while an attempt lives |
@@ -39,6 +40,7 @@ mod predecessors;
 mod prepare;
 mod queue;
 mod run;
+mod selection;
 mod stake;
 mod step;
 mod submit;

@@ -1,7 +1,8 @@
 //! Prices, pays and drafts orders that follow each other, each from the change of the one before.
 
-use super::funding::{Offer, reserved, target};
+use super::funding::reserved;
 use super::live::PayFailure;
+use super::selection::{Offer, target};
 use super::step::{Observer, Run};
 use super::wallet::Wallet;
 use crate::keys::{BuildError, Coin, Draft, check_fee, choose_with, fee_limit, unsigned};

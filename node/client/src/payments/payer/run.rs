@@ -1,8 +1,8 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
-use super::funding::Offer;
 use super::live::PayFailure;
 use super::queue::Place;
+use super::selection::Offer;
 use super::step::{Observer, Run, Step, TURN_WAIT, Witness};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};

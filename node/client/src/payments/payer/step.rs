@@ -1,7 +1,7 @@
 //! The state of one call that pays an order, its next steps, and its observer.
 
-use super::funding::Offer;
 use super::ids::Regime;
+use super::selection::Offer;
 use super::wallet::Wallet;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::Sightings;

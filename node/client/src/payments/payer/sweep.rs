@@ -12,7 +12,8 @@
 //!
 //! So the journal needs a record only for the first, and cancelling that one revokes the whole file.
 
-use super::funding::{reserved, target};
+use super::funding::reserved;
+use super::selection::target;
 use super::wallet::Wallet;
 use crate::keys::{BuildError, Coin, Draft, Target, check_fee, choose_all, fee_limit, unsigned};
 use crate::{Error, Order};
