@@ -1,50 +1,83 @@
-//! A wallet with copies: two machines and a watch-only copy, whose states are restored or lost.
+//! Single payments of a wallet with [copies](super::machines), which repeat, race, cancel and publish each other's ids.
 //!
-//! An id or a request is paid twice only if the wallet has warned, or a node lacks the block of the id's
-//! payment. Each success is a payment of its own, unless two copies drew the same salt (`WALLETS.md`).
-//! Transactions arrive between two steps, since no wallet can know of one that is still under way.
+//! - Each success names a final payment of that very order.
+//! - An id with a coin is paid at most once, and never beside its cancellation. Nothing excuses that.
+//! - An id without one is paid again only by a state whose user has accepted the first payment with `again`. Once a
+//!   state that knows the id has published, not even that excuses it.
+//! - A request is paid twice only if the wallet has warned.
+//!
+//! Transactions without id coins arrive between two steps, since no wallet can know of one that is still under way.
 
 use super::host::Process;
-use super::ledger::{KEYS, Ledger, TIME, own, pay};
-use super::node::Mode;
-use super::world::World;
-use crate::codec::from_hex;
-use crate::keys::Payment;
+use super::ledger::{KEYS, Rules, TIME, own, pay};
+use super::machines::{
+    self, Backup, PAUSE_MS, WAIT, WATCH_ONLY, has_coins, is_doubt, is_published, open, some_machine,
+};
+use super::world::{State, World};
+use crate::chain::sending::is_cancellation;
+use crate::keys::{Draft, Payment, has_id_coin};
 use crate::payments::journal::Stage;
-use crate::payments::payer::SALTS;
-use crate::{Chain, Error, Observer, Order, Paid, Trust, Wallet};
+use crate::{Error, Observer, Order, Paid};
 use futures::future::join;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::Path;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
-/// The state directories.
-const MACHINES: [&str; 3] = ["first", "second", WATCH_ONLY];
-const WATCH_ONLY: &str = "twin";
 /// Number of steps within which a process may be killed.
-const STEPS: u64 = 90;
-/// Pause between two steps, in milliseconds. Slow transactions take less.
-const PAUSE_MS: u64 = 12_000;
+const STEPS: u64 = 110;
 
 /// The output of a command.
-#[derive(Default)]
-struct Screen {
+struct Screen<'a> {
+    /// The position of its order.
+    order: usize,
+    /// A rival may report an attempt before the command that sent it has ended.
+    attempts: &'a RefCell<BTreeMap<Txid, Attempt>>,
     is_warned: bool,
     sent: Vec<Txid>,
 }
 
-impl Observer for Screen {
+impl Observer for Screen<'_> {
     fn warning(&mut self, _: &str) {
         self.is_warned = true;
     }
 
     fn sending(&mut self, transaction: &Transaction) {
-        self.sent.push(transaction.txid());
+        if !is_cancellation(&transaction.body) {
+            self.sent.push(transaction.txid());
+            let attempt = Attempt { order: self.order, is_excused: false };
+            self.attempts.borrow_mut().entry(transaction.txid()).or_insert(attempt);
+        }
+    }
+}
+
+/// A fact about a state directory. It is kept as a file in there, so that it is restored and lost with the journal.
+#[derive(Clone, Copy, Debug)]
+enum Note {
+    /// Its user has passed `again` while a transaction was final.
+    Accepted(Txid),
+    /// It has reported the order at this position as paid or cancelled.
+    Settled(usize),
+}
+
+impl Note {
+    fn file(self, machine: &str) -> std::path::PathBuf {
+        let name = match self {
+            Self::Accepted(txid) => format!("accepted {txid}"),
+            Self::Settled(order) => format!("settled {order}"),
+        };
+        Path::new(machine).join("notes").join(name)
+    }
+
+    fn write(self, state: &mut State, machine: &str) {
+        state.files.insert(self.file(machine), String::new());
+    }
+
+    fn is_at(self, state: &State, machine: &str) -> bool {
+        state.files.contains_key(&self.file(machine))
     }
 }
 
@@ -52,20 +85,32 @@ impl Observer for Screen {
 struct Attempt {
     /// The position of its order.
     order: usize,
-    /// Another order for which a copy has built the same transaction, since it drew the same salt. Each copy
-    /// then takes it for its own order's, and sees no payment of the other order.
-    equal_order: Option<usize>,
     /// Whether it may be a second payment.
     is_excused: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Command<'a> {
+    Pay,
+    Cancel,
+    /// Submits a file that was signed a while ago.
+    Submit(&'a Draft),
 }
 
 struct Copies<'a> {
     world: &'a World,
     orders: Vec<Order>,
     attempts: RefCell<BTreeMap<Txid, Attempt>>,
-    /// The salts that the commands of each order have drawn.
-    salts: RefCell<BTreeMap<usize, BTreeSet<u64>>>,
-    backup: BTreeMap<PathBuf, String>,
+    /// Signed files, each with the position of its order.
+    files: RefCell<Vec<(usize, Draft)>>,
+    /// The orders that were reported as cancelled.
+    cancelled: RefCell<BTreeSet<usize>>,
+    /// The orders that are closed for all copies, each with the number of payments that it had by then.
+    closed: RefCell<BTreeMap<usize, usize>>,
+    /// The payments that a publishing state has accepted without knowing their ids.
+    unpublished: RefCell<BTreeSet<Txid>>,
+    /// Whether the user records a copy's payment under its id, and does not just pass `again`.
+    is_careful: Cell<bool>,
 }
 
 /// Runs on a new ledger and an empty disk.
@@ -73,38 +118,27 @@ pub async fn run(world: &World) {
     let coins = vec![pay(own(0), 100 * TIME); 1 + world.below(3) as usize];
     {
         let mut state = world.state();
-        state.ledger = Ledger::new(1_000, coins);
+        state.found(coins);
         state.files.clear();
         state.is_calm = state.one_in(3);
     }
-    let mut copies = Copies {
-        world,
-        orders: Vec::new(),
-        attempts: RefCell::default(),
-        salts: RefCell::default(),
-        backup: BTreeMap::new(),
-    };
-    for _ in 0..6 {
-        copies.pay_something().await;
-        world.sleep_ms(PAUSE_MS).await;
-        copies.check_ledger();
-        copies.upset();
+    let (attempts, files, cancelled, closed, unpublished, is_careful) = Default::default();
+    let mut copies = Copies { world, orders: Vec::new(), attempts, files, cancelled, closed, unpublished, is_careful };
+    let mut backup = Backup::default();
+    let steps = if world.state().ledger.rules == Rules::Upgraded { 9 } else { 6 };
+    for _ in 0..steps {
+        copies.is_careful.set(world.one_in(2));
+        Box::pin(copies.act()).await;
+        world.state().may_upgrade(3);
+        copies.pause().await;
+        backup.upset(world);
     }
-}
-
-async fn open(process: &Process, machine: &str) -> Result<Wallet, Error> {
-    let chain = Chain::connect(process.client(), Trust::default()).await?;
-    match machine {
-        WATCH_ONLY => Wallet::watch_only(chain, vec![KEYS[0].public()], 1, Some(machine.as_ref())),
-        _ => Wallet::new(chain, KEYS[..1].to_vec(), Some(machine.as_ref())),
-    }
+    // Payments that a liar has held back arrive.
+    world.state().skipped_ms += 4_000_000;
+    copies.pause().await;
 }
 
 impl Copies<'_> {
-    fn machine(&self) -> &'static str {
-        MACHINES[self.world.below(3) as usize]
-    }
-
     /// Adds an id of this many TIME, or else a request. Returns its position.
     fn order(&mut self, whole: Option<u64>) -> usize {
         let name = format!("order {}", self.orders.len());
@@ -116,117 +150,208 @@ impl Copies<'_> {
                 Order { since_ms, ..Order::once(Payment { to, amount: Amount(TIME), memo: name.into() }) }
             }
         };
-        self.orders.push(Order { wait: Duration::from_secs(3), ..order });
+        self.orders.push(Order { wait: WAIT, ..order });
         self.orders.len() - 1
     }
 
-    async fn pay_something(&mut self) {
-        let whole = Some(1 + self.world.below(3));
-        let order = match self.world.below(10) {
-            0..5 if !self.orders.is_empty() => self.world.below(self.orders.len() as u64) as usize,
-            5 => {
-                self.world.state().count("two at once");
+    async fn act(&mut self) {
+        let world = self.world;
+        let whole = Some(1 + world.below(3));
+        let machine = some_machine(world);
+        let has_coins = has_coins(&world.state());
+        let may_publish = has_coins && world.state().ledger.rules == Rules::Upgraded && !is_published(&world.state());
+        if may_publish && world.one_in(2) {
+            return self.publish(machine).await;
+        }
+        let known = (!self.orders.is_empty()).then(|| world.below(self.orders.len() as u64) as usize);
+        let files = self.files.borrow().len() as u64;
+        let (order, command) = match (world.below(14), known) {
+            (0..5, Some(order)) => (order, Command::Pay),
+            (5, _) => {
+                world.state().count("two at once");
                 let [one, other] = [self.order(whole), self.order(whole)];
-                let common_salt = self.world.one_in(8).then(|| self.world.below(SALTS));
-                self.world.state().common_salt = common_salt;
-                Box::pin(join(self.pay(one, "first"), self.pay(other, "second"))).await;
-                self.world.state().common_salt = None;
-                self.note_saved_twin(one, "first", other);
-                self.note_saved_twin(other, "second", one);
-                return;
+                return self.race((one, Command::Pay), (other, Command::Pay)).await;
             }
-            6 | 7 => self.order(None),
-            _ => self.order(whole),
+            (6 | 7, _) => (self.order(None), Command::Pay),
+            (8, _) if has_coins => {
+                world.state().count("one id at once");
+                let order = self.order(whole);
+                let rival = if world.one_in(3) { Command::Cancel } else { Command::Pay };
+                return self.race((order, Command::Pay), (order, rival)).await;
+            }
+            (9 | 10, Some(order)) if self.orders[order].id.is_some() => (order, Command::Cancel),
+            (11, _) if files > 0 => {
+                let (order, file) = self.files.borrow()[world.below(files) as usize].clone();
+                return self.carry_out(order, machine, Command::Submit(&file)).await;
+            }
+            _ => (self.order(whole), Command::Pay),
         };
-        self.pay(order, self.machine()).await;
+        self.carry_out(order, machine, command).await;
     }
 
-    /// Notes that the command of `order` has saved the transaction that its `rival` has sent, with the same salt. If it
-    /// was killed before sending, only its journal shows that.
-    fn note_saved_twin(&self, order: usize, machine: &str, rival: usize) {
-        let (state, salts) = (self.world.state(), self.salts.borrow());
-        let lines = state.files.iter().filter(|(path, _)| path.starts_with(machine)).flat_map(|(_, text)| text.lines());
-        for saved in lines.filter_map(from_hex::<Transaction>) {
-            if let Some(attempt) = self.attempts.borrow_mut().get_mut(&saved.txid())
-                && attempt.order == rival
-                && !salts[&rival].is_disjoint(&salts[&order])
-            {
-                attempt.equal_order = Some(order);
-            }
+    async fn race(&self, one: (usize, Command<'_>), other: (usize, Command<'_>)) {
+        Box::pin(join(self.carry_out(one.0, "first", one.1), self.carry_out(other.0, "second", other.1))).await;
+    }
+
+    /// Returns the final payments of an order, oldest first.
+    fn payments(&self, order: usize) -> Vec<Transaction> {
+        let (state, attempts) = (self.world.state(), self.attempts.borrow());
+        let is_its = |done: &&Transaction| attempts.get(&done.txid()).is_some_and(|attempt| attempt.order == order);
+        state.ledger.finals.iter().map(|done| &done.transaction).filter(is_its).cloned().collect()
+    }
+
+    /// Notes that the user of a machine passes `again`.
+    fn accept_all(&self, machine: &str) {
+        let mut state = self.world.state();
+        for txid in Vec::from_iter(state.ledger.finals.iter().map(|done| done.transaction.txid())) {
+            Note::Accepted(txid).write(&mut state, machine);
         }
     }
 
-    /// Returns the heights of the payments of an order alone, and whether each may be a second one.
-    fn payments(&self, order: usize) -> Vec<(u64, bool)> {
-        let (state, attempts) = (self.world.state(), self.attempts.borrow());
-        let all =
-            state.ledger.finals.iter().filter_map(|done| Some((done.height, attempts.get(&done.transaction.txid())?)));
-        all.filter(|(_, attempt)| attempt.order == order && attempt.equal_order.is_none())
-            .map(|(height, attempt)| (height, attempt.is_excused))
-            .collect()
+    /// Returns whether a machine has been told to overlook every payment of an id.
+    fn may_overlook(&self, payments: &[Transaction], machine: &str) -> bool {
+        let state = self.world.state();
+        let is_accepted = |paid: &Transaction| {
+            Note::Accepted(paid.txid()).is_at(&state, machine) || self.unpublished.borrow().contains(&paid.txid())
+        };
+        state.ledger.rules != Rules::Coins && payments.iter().all(|paid| !has_id_coin(&paid.body) && is_accepted(paid))
     }
 
-    async fn pay(&self, order: usize, machine: &str) {
+    /// Handles a doubt as the manual says. Returns whether the next try has `again`.
+    async fn resolve(&self, doubt: &Error, machine: &str) -> bool {
+        let is_allowed = self.world.state().ledger.rules != Rules::Coins;
+        self.world.check(is_allowed, || format!("a doubt although all ids have coins: {doubt}"));
+        self.world.state().count("stopped by a copy");
+        let Error::PaidByCopy(txid) = *doubt else { return true };
+        let order = self.attempts.borrow().get(&txid).map(|attempt| &self.orders[attempt.order]);
+        let Some(order) = order.filter(|order| order.id.is_some() && self.is_careful.get()) else { return true };
+        let process = Process::start(self.world, STEPS);
+        let result =
+            process.run(600_000, Box::pin(async { open(&process, machine).await?.adopt(order, txid).await })).await;
+        if let Some(Ok(())) = result {
+            self.world.state().count("adopted");
+        }
+        false
+    }
+
+    async fn carry_out(&self, order: usize, machine: &str, command: Command<'_>) {
         let earlier = self.payments(order);
-        let first_block = self.world.state().nodes.iter().map(|node| node.first_block).max();
-        let is_pruned = earlier.iter().any(|(height, _)| Some(*height) < first_block);
-        for again in [false, true] {
-            let (process, mut screen) = (Process::start(self.world, STEPS), Screen::default());
+        let is_id = self.orders[order].id.is_some();
+        // `again` never overrides an id that is known to be used.
+        let mut again = is_id && self.world.one_in(8);
+        for _ in 0..3 {
+            // A file may be submitted through a wallet that has not drafted it.
+            let submitter = if machine == WATCH_ONLY { some_machine(self.world) } else { machine };
+            if again {
+                [machine, submitter].into_iter().for_each(|machine| self.accept_all(machine));
+            }
+            let may_overlook = self.may_overlook(&earlier, machine) || self.may_overlook(&earlier, submitter);
+            let has_coins = has_coins(&self.world.state());
+            let started_ms = self.world.state().now_ms();
+            let process = Process::start(self.world, STEPS);
+            let mut screen = Screen { order, attempts: &self.attempts, is_warned: false, sent: Vec::new() };
             let wanted = Order { again, ..self.orders[order].clone() };
-            let result = process.run(600_000, self.command(&process, machine, &wanted, &mut screen)).await;
-            let (mut state, mut attempts) = (self.world.state(), self.attempts.borrow_mut());
-            state.trace(|| format!("order {order} at {machine}: {result:?}"));
+            let work = self.command(&process, [machine, submitter], (order, &wanted), command, &mut screen);
+            let result = process.run(600_000, Box::pin(work)).await;
+            self.world.state().trace(|| {
+                let result =
+                    result.as_ref().map(|result| result.as_ref().map(|paid| paid.as_ref().map(|paid| paid.txid)));
+                format!(
+                    "order {order} at {machine}, {submitter}: {:.6}, again: {again}: {result:?}",
+                    format!("{command:?}")
+                )
+            });
             if screen.is_warned {
-                state.count("warned");
+                self.world.state().count("warned");
             }
-            let mut salts = self.salts.borrow_mut();
-            salts.entry(order).or_default().extend(process.salts.lock().unwrap().iter());
             for txid in &screen.sent {
-                let attempt = attempts.entry(*txid).or_insert(Attempt { order, equal_order: None, is_excused: false });
-                attempt.is_excused |= screen.is_warned || is_pruned && wanted.id.is_some();
-            }
-            // A killed command may have saved an attempt that only the other copy has sent.
-            let found = match &result {
-                Some(Ok(Paid { txid, .. }) | Err(Error::AlreadyPaid(txid))) => Some(txid),
-                _ => None,
-            };
-            for txid in screen.sent.iter().chain(found) {
-                let Some(attempt) = attempts.get_mut(txid) else { continue };
-                if attempt.order != order && !salts[&attempt.order].is_disjoint(&salts[&order]) {
-                    attempt.equal_order = Some(order);
-                    state.count("one transaction for two orders");
-                }
+                let mut attempts = self.attempts.borrow_mut();
+                let attempt = attempts.get_mut(txid).unwrap();
+                attempt.is_excused |= if is_id { may_overlook && !earlier.is_empty() } else { screen.is_warned };
+                self.world.check(attempt.order == order, || format!("{txid} was built for two orders"));
             }
             match result {
-                Some(Ok(Paid { txid, .. }) | Err(Error::AlreadyPaid(txid))) => {
-                    let is_its = |attempt: &Attempt| attempt.order == order || attempt.equal_order == Some(order);
-                    let is_own = state.ledger.find(txid).is_some() && is_its(&attempts[&txid]);
-                    return state
-                        .check(is_own, || format!("order {order} is called paid by {txid}, which is another's"));
+                Some(Ok(Some(Paid { txid, .. })) | Err(Error::Cancelled(txid))) if self.is_cancellation(txid) => {
+                    // It may be an earlier one, from before the rules had coins.
+                    let has_coins = has_coins && self.world.state().ledger.find(txid).unwrap().time_ms >= started_ms;
+                    return self.note_cancellation(
+                        order,
+                        (machine == submitter).then_some(machine),
+                        has_coins,
+                        may_overlook,
+                    );
                 }
-                // The user looks the payment up, and adds `--again` if it was for another order.
-                Some(Err(Error::PaidByCopy(_))) if earlier.is_empty() => {}
-                Some(Err(Error::PaidByCopy(_))) => return state.count("stopped by a copy"),
+                Some(Ok(Some(Paid { txid, .. })) | Err(Error::AlreadyPaid(txid))) => {
+                    let is_own = self.payments(order).iter().any(|paid| paid.txid() == txid);
+                    self.world.check(is_own, || format!("order {order} is called paid by {txid}, which is another's"));
+                    if is_id && machine == submitter {
+                        Note::Settled(order).write(&mut self.world.state(), machine);
+                    }
+                    return;
+                }
+                Some(Err(error @ (Error::Cancelled(_) | Error::IdInUse(_)))) => {
+                    return self.world.check(false, || format!("order {order} has failed wrongly: {error}"));
+                }
+                Some(Err(Error::IdUsed { .. })) => return self.world.state().count("outcome of an id unknown"),
+                Some(Err(doubt)) if is_doubt(&doubt) => again = Box::pin(self.resolve(&doubt, machine)).await,
                 _ => return,
             }
         }
     }
 
+    fn is_cancellation(&self, txid: Txid) -> bool {
+        self.world.state().ledger.find(txid).is_some_and(|done| is_cancellation(&done.transaction.body))
+    }
+
+    /// Checks that an id which is reported as cancelled is unpaid. A cancellation without a coin binds only its own state.
+    fn note_cancellation(&self, order: usize, machine: Option<&str>, has_coins: bool, may_overlook: bool) {
+        let payments = self.payments(order).len();
+        let mut state = self.world.state();
+        state.count("id cancelled");
+        let is_first = self.cancelled.borrow_mut().insert(order);
+        state.check(payments == 0 || may_overlook || !is_first, || {
+            format!("order {order} is paid, and called cancelled")
+        });
+        if has_coins && is_first {
+            self.closed.borrow_mut().entry(order).or_insert(payments);
+        }
+        if let Some(machine) = machine {
+            Note::Settled(order).write(&mut state, machine);
+        }
+    }
+
+    /// Returns the final payment or cancellation, or `None` if a file was signed and put aside.
     async fn command(
         &self,
         process: &Process,
-        machine: &str,
-        order: &Order,
-        screen: &mut Screen,
-    ) -> Result<Paid, Error> {
+        [machine, submitter]: [&str; 2],
+        (position, order): (usize, &Order),
+        command: Command<'_>,
+        screen: &mut Screen<'_>,
+    ) -> Result<Option<Paid>, Error> {
         let wallet = open(process, machine).await?;
-        if machine != WATCH_ONLY {
-            return wallet.pay_observed(order, screen).await;
+        let id = order.id.as_deref().unwrap_or_default();
+        let options = machines::options(order.again);
+        if let Command::Cancel = command
+            && let Some(txid) = wallet.ensure_may_cancel(id, true).await?
+        {
+            return Err(Error::Cancelled(txid));
         }
-        let mut draft = wallet.draft(order, screen).await?;
+        let mut draft = match (command, machine) {
+            (Command::Submit(file), _) => file.clone(),
+            (Command::Pay, WATCH_ONLY) => wallet.draft(order, screen).await?,
+            (Command::Cancel, WATCH_ONLY) => wallet.draft(&Order::cancellation(id, &options), screen).await?,
+            (Command::Pay, _) => return wallet.pay_observed(order, screen).await.map(Some),
+            (Command::Cancel, _) => return wallet.cancel_id(id, &options, screen).await.map(Some),
+        };
         draft.sign(&KEYS[..1]);
-        // The file may be submitted through a wallet that has not drafted it.
-        let paid = open(process, self.machine()).await?.submit(&draft, order.wait, screen).await?.remove(0);
+        if order.id.is_some() && matches!(command, Command::Pay) {
+            self.files.borrow_mut().push((position, draft.clone()));
+            if self.world.one_in(3) {
+                return Ok(None);
+            }
+        }
+        let paid = open(process, submitter).await?.submit_checked(&draft, order.again, WAIT, screen).await?.remove(0);
         if wallet.unfinished().await?.iter().any(|listed| listed.txid == paid.txid && listed.stage == Stage::Proved) {
             wallet.forget(paid.txid).await?;
             self.world.state().count("final and forgotten");
@@ -235,45 +360,51 @@ impl Copies<'_> {
                 self.world.check(repeated.is_err(), || format!("{} has lost its id", paid.txid));
             }
         }
-        Ok(paid)
+        Ok(Some(paid))
     }
 
-    fn check_ledger(&self) {
+    async fn publish(&self, machine: &str) {
+        let mut again = false;
+        for _ in 0..4 {
+            if again {
+                self.accept_all(machine);
+            }
+            let process = Process::start(self.world, 2 * STEPS);
+            let work = async { machines::publish(&open(&process, machine).await?, again).await };
+            let result = process.run(600_000, Box::pin(work)).await;
+            self.world.state().trace(|| format!("publication at {machine}, again: {again}: {result:?}"));
+            match result {
+                Some(Err(doubt)) if is_doubt(&doubt) => again = Box::pin(self.resolve(&doubt, machine)).await,
+                _ => break,
+            }
+        }
+        self.pause().await;
+        if !is_published(&self.world.state()) {
+            return;
+        }
+        self.world.state().count("published");
+        for order in (0..self.orders.len()).filter(|order| self.orders[*order].id.is_some()) {
+            let payments = self.payments(order);
+            let is_known = Note::Settled(order).is_at(&self.world.state(), machine);
+            if is_known || !self.may_overlook(&payments, machine) {
+                self.closed.borrow_mut().entry(order).or_insert(payments.len());
+            } else {
+                self.unpublished.borrow_mut().extend(payments.iter().map(Transaction::txid));
+            }
+        }
+    }
+
+    /// Lets transactions arrive, and checks the ledger.
+    async fn pause(&self) {
+        self.world.sleep_ms(PAUSE_MS).await;
         let now_ms = self.world.state().now_ms();
         self.world.state().ledger.advance(now_ms);
         for order in 0..self.orders.len() {
-            let is_excused = self.payments(order).iter().skip(1).all(|(_, is_excused)| *is_excused);
-            self.world.check(is_excused, || format!("order {order} was paid twice without a warning"));
-        }
-    }
-
-    /// Changes a state directory and a node.
-    fn upset(&mut self) {
-        let machine = self.machine();
-        let mut state = self.world.state();
-        match state.below(6) {
-            0 => self.backup = state.files.clone(),
-            1 | 2 => {
-                state.files.retain(|path, _| !path.starts_with(machine));
-                let saved = self.backup.clone().into_iter().filter(|(path, _)| path.starts_with(machine));
-                state.files.extend(saved);
-                state.count("restored");
-            }
-            3 => {
-                state.files.retain(|path, _| !path.starts_with(machine));
-                state.count("state lost");
-            }
-            _ => {}
-        }
-        let count = state.nodes.len() as u64;
-        let (at, tip) = (state.below(count) as usize, state.ledger.tip());
-        state.nodes[at].mode = Mode::Honest;
-        match state.below(8) {
-            0 => state.nodes[at].first_block = tip.max(1),
-            1 => state.nodes[at].mode = Mode::Lagging(tip, true),
-            2 => state.nodes[at].mode = Mode::Down,
-            3 => state.nodes[at].first_block = 1,
-            _ => {}
+            let payments = self.payments(order);
+            let is_excused = payments.iter().skip(1).all(|paid| self.attempts.borrow()[&paid.txid()].is_excused);
+            self.world.check(is_excused, || format!("order {order} was paid twice"));
+            let is_late = self.closed.borrow().get(&order).is_some_and(|count| payments.len() > *count);
+            self.world.check(!is_late, || format!("order {order} was paid after its cancellation or publication"));
         }
     }
 }

@@ -4,10 +4,10 @@
 //! completed. The nodes check that nothing reaches them without enough valid signatures.
 
 use super::host::Process;
-use super::ledger::{Ledger, TIME, pay};
+use super::ledger::{TIME, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::World;
-use crate::keys::Draft;
+use crate::keys::{Draft, IdKey};
 use crate::{Chain, Error, Order, Trust, Wallet};
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
@@ -36,7 +36,7 @@ pub async fn run(world: &World) {
     let team = Team::new(2, members);
     {
         let mut state = world.state();
-        state.ledger = Ledger::new(1_000, [pay(Owner::from(&team.key()), 100 * TIME); 3]);
+        state.found([pay(Owner::from(&team.key()), 100 * TIME); 3]);
         state.files.clear();
         state.nodes.iter_mut().for_each(|node| (node.mode, node.first_block) = (Mode::Honest, 1));
     }
@@ -48,6 +48,7 @@ pub async fn run(world: &World) {
         world.state().is_calm = false;
         for _ in 0..3 + world.below(6) {
             payout.act().await;
+            world.state().may_upgrade(8);
             world.sleep_ms(world.below(800)).await;
         }
         world.state().is_calm = true;
@@ -62,7 +63,7 @@ impl Payout<'_> {
         let command = Box::pin(async {
             let chain = Chain::connect(process.client(), Trust::default()).await?;
             let wallet = Wallet::watch_only(chain, vec![self.team.key()], 1, Some("group".as_ref()))?;
-            work(&wallet.with_group(Some(self.team.group.clone()))).await
+            work(&wallet.with_id_key(IdKey::PUBLIC).with_group(Some(self.team.group.clone()))).await
         });
         process.run(600_000, command).await
     }

@@ -3,10 +3,8 @@
 use super::node::{self, Mode};
 use super::world::World;
 use crate::host::{Claim, Host, Reply, Task};
-use crate::payments::payer::SALTS;
 use crate::{Client, Error, RpcFailure};
 use futures::future::{Either, select};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -21,8 +19,6 @@ pub struct Process {
     steps: Arc<AtomicI64>,
     /// The node that is first in its list.
     first_node: usize,
-    /// The salts of a fee that its random numbers have given, or would have.
-    pub salts: Arc<Mutex<BTreeSet<u64>>>,
     /// Its requests for the money of several addresses.
     pub surveys: Arc<Mutex<Vec<String>>>,
 }
@@ -41,7 +37,7 @@ impl Process {
         let count = state.nodes.len() as u64;
         let first_node = if state.is_calm { 0 } else { state.below(count) as usize };
         let steps = Arc::new(AtomicI64::new(steps));
-        Self { world: world.clone(), steps, first_node, salts: Arc::default(), surveys: Arc::default() }
+        Self { world: world.clone(), steps, first_node, surveys: Arc::default() }
     }
 
     pub fn killed_after(self, steps: u64) -> Self {
@@ -181,11 +177,7 @@ impl Host for Process {
     }
 
     fn random(&self) -> u64 {
-        let mut state = self.world.state();
-        let drawn = state.below(u64::MAX - SALTS);
-        let salt = state.common_salt.unwrap_or(drawn % SALTS);
-        self.salts.lock().unwrap().insert(salt);
-        drawn / SALTS * SALTS + salt
+        self.world.below(u64::MAX)
     }
 }
 

@@ -12,6 +12,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{BlockHash, GenesisHash, Hash, MerklePath, Txid, merkle_path, merkle_root};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::receipt::{Link, Receipt, ReceiptNetwork, ReceiptProof};
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Input, Lock, OutPoint, Output, Transaction, TransactionBody};
 use timecoin_protocol::trust::TrustedSet;
 use timecoin_protocol::validator::{Epoch, Height, Round, ValidatorIndex};
@@ -42,6 +43,17 @@ pub const fn validator_of(output: Output) -> Option<PublicKey> {
     }
 }
 
+/// The rule sets of a network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rules {
+    /// It begins at set 5, so every id has a coin.
+    Coins,
+    /// It stays at set 4, which refuses id coins.
+    NoCoins,
+    /// It begins at set 4, and may change to set 5 during the run.
+    Upgraded,
+}
+
 /// A final transaction.
 pub struct Final {
     pub transaction: Transaction,
@@ -66,6 +78,11 @@ pub struct Block {
 pub struct Ledger {
     pub genesis: Genesis,
     pub hash: GenesisHash,
+    pub rules: Rules,
+    /// Height of the block after which id coins may be spent.
+    pub ids_from: Option<u64>,
+    /// The spent id coins, each with the position of its spender among the final transactions.
+    ids: BTreeMap<OutPoint, usize>,
     validators: Hash,
     /// Position of the validator that signs, in its set.
     signer: ValidatorIndex,
@@ -81,18 +98,22 @@ pub struct Ledger {
 
 impl Ledger {
     /// Founds a network of `timed dev`, `age_ms` before the start of the run.
-    pub fn new(age_ms: u64, outputs: impl IntoIterator<Item = Output>) -> Self {
+    pub fn new(rules: Rules, age_ms: u64, outputs: impl IntoIterator<Item = Output>) -> Self {
         let outputs = Vec::from_iter(outputs);
         // One validator must be a quorum.
         let bonds = outputs.iter().filter(|output| validator_of(**output).is_some());
         let weight = 1_000 * TIME + 3 * bonds.map(|bond| bond.amount.units()).sum::<u64>();
         let outputs = std::iter::once(bond(VALIDATOR.public(), weight)).chain(outputs);
-        let genesis = Genesis { time_ms: START_MS - age_ms, ..devnet(crate::networks::DEV_NAME, 20, outputs) };
+        let mut genesis = Genesis { time_ms: START_MS - age_ms, ..devnet(crate::networks::DEV_NAME, 20, outputs) };
+        genesis.begin_with(if rules == Rules::Coins { RuleSet::IDS } else { RuleSet::GROUPS });
         let coins =
             genesis.utxos().skip(1).map(|(at, utxo)| (at, Coin { output: utxo.output, made: 0, spender: None }));
         let validators = TrustedSet::of_genesis(&genesis).validators;
         Self {
             hash: genesis.hash(),
+            rules,
+            ids_from: (rules == Rules::Coins).then_some(0),
+            ids: BTreeMap::new(),
             validators: validators.hash(),
             signer: validators.index_of(&VALIDATOR.public()).unwrap(),
             finals: Vec::new(),
@@ -108,6 +129,11 @@ impl Ledger {
         self.blocks.len() as u64 - 1
     }
 
+    /// Returns whether the rules have id coins, for a node at this height.
+    pub fn has_ids(&self, height: u64) -> bool {
+        self.ids_from.is_some_and(|from| from <= height.min(self.tip()))
+    }
+
     pub fn find(&self, txid: Txid) -> Option<&Final> {
         self.finals.iter().find(|done| done.transaction.txid() == txid)
     }
@@ -119,11 +145,15 @@ impl Ledger {
 
     /// Returns the spender of a coin among the transactions up to a height.
     pub fn spender(&self, coin: &OutPoint, height: u64) -> Option<&Final> {
-        Some(&self.finals[self.coins.get(coin)?.spender?]).filter(|spender| spender.height <= height)
+        let position = if coin.is_id() { *self.ids.get(coin)? } else { self.coins.get(coin)?.spender? };
+        Some(&self.finals[position]).filter(|spender| spender.height <= height)
     }
 
     /// Returns an output if it is unspent at a height.
     pub fn unspent(&self, at: &OutPoint, height: u64) -> Option<Output> {
+        if at.is_id() {
+            return at.id_output().filter(|_| self.has_ids(height) && self.spender(at, height).is_none());
+        }
         let coin = self.coins.get(at).filter(|coin| coin.made <= height && self.spender(at, height).is_none());
         coin.map(|coin| coin.output)
     }
@@ -136,7 +166,7 @@ impl Ledger {
 
     /// Returns an output, which may be spent.
     pub fn output(&self, at: &OutPoint) -> Output {
-        self.coins[at].output
+        at.id_output().unwrap_or_else(|| self.coins[at].output)
     }
 
     /// Returns the units of an output that are not slashed at a height.
@@ -168,7 +198,13 @@ impl Ledger {
         if !body.inputs.iter().all(is_spendable) || body.fee().is_none() && !body.signers.is_empty() {
             return;
         }
-        body.outpoints().for_each(|at| self.coins.get_mut(at).unwrap().spender = Some(self.finals.len()));
+        for at in body.outpoints() {
+            if at.is_id() {
+                self.ids.insert(*at, self.finals.len());
+            } else {
+                self.coins.get_mut(at).unwrap().spender = Some(self.finals.len());
+            }
+        }
         for (index, output) in (0..).zip(&body.outputs) {
             let coin = Coin { output: *output, made: IN_POOL, spender: None };
             self.coins.insert(OutPoint { txid: transaction.txid(), index }, coin);

@@ -22,6 +22,8 @@ mod copies;
 mod groups;
 mod host;
 mod ledger;
+mod lists;
+mod machines;
 mod node;
 mod payers;
 mod restores;
@@ -32,8 +34,9 @@ mod stake;
 mod world;
 
 use crate::safeguard::{ALL, REMOVED, Safeguard};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Mutex;
 
 /// Seeds of the default run.
 const SLICE: Range<u64> = 0..600;
@@ -53,11 +56,15 @@ fn seeds() {
     let parse = |text: String| text.split_once("..").map(|(from, to)| from.parse().unwrap()..to.parse().unwrap());
     let seeds = std::env::var("WALLET_SEEDS").map_or(SLICE, |text| parse(text).expect("WALLET_SEEDS is FROM..TO"));
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let failed = Mutex::new(BTreeSet::new());
     let share = |first: usize| {
         let mut events = BTreeMap::<&str, u64>::new();
         for seed in seeds.clone().skip(first).step_by(threads) {
             let outcome = scenario::run(seed);
-            assert_eq!(outcome.violation, None, "seed {seed}; WALLET_TRACE=1 shows its steps");
+            if let Some(violation) = outcome.violation {
+                eprintln!("seed {seed}: {violation}");
+                failed.lock().unwrap().insert(seed);
+            }
             outcome.events.into_iter().for_each(|(name, count)| *events.entry(name).or_default() += count);
         }
         events
@@ -68,6 +75,8 @@ fn seeds() {
         let counts = running.into_iter().flat_map(|thread| thread.join().unwrap());
         counts.for_each(|(name, count)| *events.entry(name).or_default() += count);
     });
+    let failed = failed.into_inner().unwrap();
+    assert!(failed.is_empty(), "the seeds {failed:?} fail; WALLET_TRACE=1 shows their steps");
     eprintln!("seeds {seeds:?} without a violation: {events:#?}");
     if seeds == SLICE {
         let hard = [
@@ -101,7 +110,11 @@ fn seeds() {
 #[test]
 #[ignore = "in the full tier"]
 fn each_removed_rule_is_noticed() {
-    for safeguard in ALL {
+    let only = std::env::var("WALLET_SAFEGUARDS").ok();
+    let is_wanted = |safeguard: &&Safeguard| {
+        only.as_ref().is_none_or(|names| names.split(',').any(|name| name == format!("{safeguard:?}")))
+    };
+    for safeguard in ALL.iter().filter(is_wanted) {
         REMOVED.set(Some(*safeguard));
         let found = (0..SEEDS_PER_SAFEGUARD).find_map(|seed| Some((seed, scenario::run(seed).violation?)));
         let (seed, violation) = found.unwrap_or_else(|| panic!("no seed notices that {safeguard:?} is missing"));

@@ -5,6 +5,7 @@ use super::world::{State, World};
 use crate::chain::history::paid_to;
 use crate::codec::from_hex;
 use crate::host::Reply;
+use crate::keys::{has_id_coin, id_coins};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use timecoin_protocol::address::{Owner, parse_any_address};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::{Signed, verify};
-use timecoin_protocol::transaction::{Input, Output, Transaction, TransactionBody};
+use timecoin_protocol::rules::RuleSet;
+use timecoin_protocol::transaction::{ID_INDEX, Input, OutPoint, Output, Transaction, TransactionBody};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
@@ -24,7 +26,7 @@ pub enum Mode {
     Throttling(u64),
     /// Stuck at a height, and aware of it or not.
     Lagging(u64, bool),
-    /// Offers the coins of a past height, hoards payments, and hands out wrong proofs.
+    /// Offers the coins of a past height, hoards payments, misstates id coins, and hands out wrong proofs.
     Lying(u64),
 }
 
@@ -183,6 +185,7 @@ impl<'a> Server<'a> {
             }
             "sumbalances" => self.sum(&owners(&params[0])),
             "getslashedstake" if !self.node.is_filtered => self.slashed_stake(),
+            "getids" => self.ids(params[0].as_array().unwrap()),
             "listunspent" => self.unspent(&params[0]),
             "getactivity" if !self.node.is_filtered => self.activity(params[0].as_u64().unwrap()),
             "getaddresshistory" => {
@@ -207,11 +210,12 @@ impl<'a> Server<'a> {
         let tip = self.height.min(self.state.ledger.tip());
         let blocks = if self.node.overstates_tip || self.lies("height invented", 8) { tip + 1_000 } else { tip };
         let (ledger, zeros) = (&self.state.ledger, "0".repeat(64));
-        let mut rules = json!(timecoin_protocol::rules::RuleSet::NEWEST.limits());
+        let set = if ledger.has_ids(tip) { RuleSet::IDS } else { RuleSet::GROUPS };
+        let mut rules = json!(set.limits());
         ["block_interval_ms", "block_reward_units", "epoch_blocks", "unbonding_blocks"]
             .iter()
             .for_each(|name| rules[name] = json!(1));
-        rules["set"] = json!(timecoin_protocol::rules::RuleSet::NEWEST);
+        rules["set"] = json!(set);
         rules["inputs_max"] = json!(self.node.inputs_max);
         let mut info = json!({
             "chain": "devnet", "name": "", "genesis_hash": ledger.hash, "blocks": blocks, "first_block": self.node.first_block,
@@ -280,7 +284,7 @@ impl<'a> Server<'a> {
         match body.signers.iter().filter(|key| owners.contains(&Owner::from(*key))).count() {
             0 => Some(0),
             own if own == body.signers.len() => body.input_sum().map(|sum| sum.units()),
-            _ => body.inputs.iter().map(own_part).sum(),
+            _ => body.inputs.iter().filter(|input| !input.outpoint.is_id()).map(own_part).sum(),
         }
     }
 
@@ -339,6 +343,40 @@ impl<'a> Server<'a> {
             })
         };
         self.coins(owners(address)[0], height).into_iter().map(entry).collect()
+    }
+
+    /// Returns the final spender of an id coin. Unlike its transaction, that outlasts pruning.
+    fn id_spender(&self, coin: &OutPoint) -> Option<&Final> {
+        let spender = self.state.ledger.spender(coin, IN_POOL);
+        spender.filter(|done| done.height <= self.height || done.time_ms <= self.pool_ms)
+    }
+
+    fn id_spend(&mut self, coin: OutPoint) -> Value {
+        if self.lies("id called unspent", 3) {
+            return Value::Null;
+        }
+        let is_invented = self.lies("spender invented", 6);
+        let done = if is_invented { self.finals().next_back() } else { self.id_spender(&coin) };
+        let pending = self.pending().find(|pending| id_coins(&pending.body).any(|spent| spent == coin));
+        let (transaction, status, height) = match (done, pending) {
+            (Some(done), _) if self.height_of(done) == IN_POOL => (&done.transaction, "final", None),
+            (Some(done), _) => (&done.transaction, "committed", Some(done.height)),
+            (None, Some(pending)) => (pending, "pending", None),
+            (None, None) => return Value::Null,
+        };
+        let txid = transaction.txid();
+        let is_kept = height.is_none_or(|height| height >= self.node.first_block);
+        json!({"status": status, "spender": hex::encode(&txid.0[..20]), "txid": is_kept.then_some(txid), "height": height})
+    }
+
+    fn ids(&mut self, coins: &[Value]) -> Value {
+        let coin = |text: &Value| OutPoint { txid: text.as_str().unwrap().parse().unwrap(), index: ID_INDEX };
+        let spends = Vec::from_iter(coins.iter().map(|text| self.id_spend(coin(text))));
+        let info = self.info();
+        json!({
+            "spends": spends, "current": info["current"],
+            "tip": {"genesis_hash": info["genesis_hash"], "height": info["blocks"], "time_ms": info["time_ms"]},
+        })
     }
 
     fn history(&mut self, params: &Value) -> Outcome {
@@ -403,6 +441,8 @@ impl<'a> Server<'a> {
             transaction.signatures.iter().all(|signature| signature.0 != [0; 64])
         };
         self.state.check(is_signed, || format!("{txid} is unsigned"));
+        let is_small = transaction.body.inputs.len() <= self.node.inputs_max;
+        self.state.check(is_small, || format!("{txid} has too many inputs"));
         if self.lies("hoarded", 2) {
             let delay_ms = [500, 8_000, 20_000, 4_000_000][self.state.below(4) as usize];
             self.state.ledger.travelling.push((now_ms + delay_ms, None, transaction));
@@ -416,6 +456,16 @@ impl<'a> Server<'a> {
             return if known.height == IN_POOL { Ok(json!(txid)) } else { Err(committed) };
         }
         let ledger = &self.state.ledger;
+        if has_id_coin(&transaction.body) && !ledger.has_ids(self.height) {
+            return Err(refusal("id-not-allowed"));
+        }
+        if let Some(spender) = id_coins(&transaction.body).find_map(|coin| self.id_spender(&coin)) {
+            let mut used = refusal("id-used");
+            if self.height_of(spender) == IN_POOL {
+                used["data"]["conflict"] = json!(spender.transaction.txid());
+            }
+            return Err(used);
+        }
         if let Some(coin) = transaction.body.outpoints().find(|coin| ledger.unspent(coin, self.height).is_none()) {
             return Err(match ledger.spender(coin, self.height).filter(|spender| spender.height == IN_POOL) {
                 Some(spender) => {

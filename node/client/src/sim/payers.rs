@@ -1,8 +1,9 @@
 //! People and programs that pay from the wallet, and do what the manual says when a command fails.
 
 use super::host::Process;
-use super::ledger::{IN_POOL, KEYS, TIME, own};
+use super::ledger::{IN_POOL, KEYS, Rules, TIME, own};
 use super::world::World;
+use crate::chain::sending::is_cancellation;
 use crate::keys::Payment;
 use crate::{Chain, Error, Observer, Order, Paid, Trust, Wallet};
 use std::cell::RefCell;
@@ -49,7 +50,7 @@ pub struct Wish {
     pub number: u64,
     /// The date from which it may be paid.
     pub since_ms: u64,
-    /// Whether the user has learned that an earlier occasion was paid, and adds `--again`.
+    /// Whether the user adds `--again`, since an earlier occasion was paid, or an id without a coin is in doubt.
     pub again: bool,
 }
 
@@ -141,7 +142,7 @@ impl Wish {
             }
             let mut draft = wallet.draft(&order, &mut screen).await?;
             draft.sign(&KEYS[..2]);
-            Ok(wallet.submit(&draft, order.wait, &mut screen).await?.remove(0))
+            Ok(wallet.submit_checked(&draft, order.again, order.wait, &mut screen).await?.remove(0))
         };
         let returned = process.run(timeout_ms, work).await;
         // A killed process has left its output.
@@ -170,6 +171,22 @@ impl Wish {
                 true
             }
             Some(Err(Error::AlreadyPaid(txid))) => self.accept_earlier(world, &mut books.borrow_mut(), txid),
+            // The user knows that the copy pays no ids.
+            Some(Err(error @ (Error::PaidByCopy(_) | Error::Unaccounted(_)))) => {
+                let may_doubt =
+                    matches!(self.kind, Kind::Id(_) | Kind::Draft) && world.state().ledger.rules != Rules::Coins;
+                world.check(may_doubt, || format!("{self:?} is in doubt: {error}"));
+                self.again = true;
+                false
+            }
+            // A cancellation has won after its command was killed.
+            Some(Err(Error::Cancelled(txid))) => {
+                let mut state = world.state();
+                let is_true = state.ledger.find(txid).is_some_and(|done| is_cancellation(&done.transaction.body));
+                state.check(is_true && self.kind == Kind::Draft, || format!("{self:?} is called cancelled by {txid}"));
+                books.borrow_mut().cancelled.push(self.memo.clone());
+                true
+            }
             Some(Err(Error::Unfinished { txid, .. })) if matches!(self.kind, Kind::Refund(..)) => {
                 cancel(world, |_| Some(txid)).await;
                 false
@@ -202,7 +219,7 @@ impl Wish {
         let mut state = world.state();
         match error {
             Error::NotFinal { reason, .. } if reason.contains("an earlier one") => return state.count("retry failed"),
-            Error::NotFinal { .. } | Error::Unfinished { .. } => return,
+            Error::NotFinal { .. } | Error::Unfinished { .. } | Error::IdUsed { .. } => return,
             Error::AlreadyPaid(_) | Error::PartlyPaid { .. } | Error::PaidByCopy(_) => return,
             _ => {}
         }

@@ -4,19 +4,19 @@
 //! again. The watcher must report each deposit, and the balance must be the ledger's. The wallet is large enough to
 //! ask only about its [active](crate::chain::balance_cache) addresses.
 //!
-//! The sweep was a payout with an id, which the restored wallet repeats. It must stop or warn, whatever state it has come
+//! The sweep was a payout with an id, which the restored wallet repeats. It must not pay again, whatever state it has come
 //! from, and whichever nodes it has searched at. And as long as nothing fails, only one of its commands may ask about all
 //! addresses, and only once.
 
 use super::host::Process;
-use super::ledger::{CUSTOMER, IN_POOL, KEYS, Ledger, TIME, own, pay};
+use super::ledger::{CUSTOMER, IN_POOL, KEYS, Rules, TIME, own, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::{State, World};
 use crate::chain::balance_cache::Recheck;
 use crate::chain::used_addresses::Counter;
 use crate::chain::watch::{Incoming, Watcher};
-use crate::keys::{ADDRESSES_MAX, unsigned};
-use crate::{Chain, Error, Observer, Order, Trust, Wallet};
+use crate::keys::{ADDRESSES_MAX, IdKey, inputs, unsigned};
+use crate::{Chain, Error, Order, Trust, Wallet};
 use futures::future::{join, select};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -44,19 +44,12 @@ enum Origin {
     Release,
 }
 
-/// Tells whether a command has warned.
-struct Warned(bool);
-
-impl Observer for Warned {
-    fn warning(&mut self, _: &str) {
-        self.0 = true;
-    }
-}
-
 /// Opens the wallet with all its keys, of which it has handed out only the first as far as it knows.
 pub async fn open(process: &Process) -> Result<Wallet, Error> {
     let chain = Chain::connect(process.client(), Trust::default()).await?;
-    Wallet::watch_only(chain, KEYS.iter().map(|key| key.public()).collect(), 1, Some("restored".as_ref()))
+    let wallet =
+        Wallet::watch_only(chain, KEYS.iter().map(|key| key.public()).collect(), 1, Some("restored".as_ref()))?;
+    Ok(wallet.with_id_key(IdKey::of(&KEYS[0])))
 }
 
 fn deposit(state: &mut State, address: usize) -> Txid {
@@ -64,10 +57,20 @@ fn deposit(state: &mut State, address: usize) -> Txid {
     state.ledger.income(own(address), TIME, "", now_ms)
 }
 
-fn sweep(state: &mut State, address: usize) {
-    let inputs = Vec::from_iter(state.ledger.coins_of(own(address), IN_POOL));
+/// Empties an address. The payment spends the coin of its `id` if the rules have those.
+fn sweep(state: &mut State, address: usize, id: Option<&str>) {
+    let mut signers = vec![KEYS[address].public()];
+    let mut ids = Vec::new();
+    if let Some(id) = id
+        && state.ledger.has_ids(IN_POOL)
+    {
+        ids.push(IdKey::of(&KEYS[0]).coin(own(0), id));
+        signers.push(KEYS[0].public());
+        signers.sort();
+    }
+    let inputs = inputs(state.ledger.coins_of(own(address), IN_POOL), &ids);
     let outputs = vec![pay(PAYEE, PAYOUT_UNITS), pay(own(0), TIME / 2)];
-    let body = TransactionBody { inputs, outputs, memo: Vec::new(), signers: vec![KEYS[address].public()] };
+    let body = TransactionBody { inputs, outputs, memo: Vec::new(), signers };
     let now_ms = state.now_ms();
     state.ledger.finalize(unsigned(body), now_ms);
 }
@@ -77,10 +80,10 @@ pub async fn run(world: &World) {
     let customers = KEYS.len() - 1 - world.below(40) as usize;
     {
         let mut state = world.state();
-        state.ledger = Ledger::new(1_000, [pay((&CUSTOMER.public()).into(), 100 * TIME)]);
+        state.found([pay((&CUSTOMER.public()).into(), 100 * TIME)]);
         state.files.clear();
         deposit(&mut state, customers);
-        sweep(&mut state, customers);
+        sweep(&mut state, customers, None);
     }
     world.sleep_ms(3 * LAG_MS_MAX).await;
     if world.one_in(3) {
@@ -101,7 +104,7 @@ pub async fn run(world: &World) {
             let address = customers - world.below(30) as usize;
             expected.borrow_mut().insert(deposit(&mut world.state(), address));
             match world.below(4) {
-                0 => sweep(&mut world.state(), address),
+                0 => sweep(&mut world.state(), address, None),
                 1 => drop(balance(world).await),
                 _ => {}
             }
@@ -153,7 +156,7 @@ async fn count_searches(world: &World) {
     let origin = Origin::draw(world);
     {
         let mut state = world.state();
-        state.ledger = Ledger::new(1_000, [pay((&CUSTOMER.public()).into(), 100 * TIME)]);
+        state.found([pay((&CUSTOMER.public()).into(), 100 * TIME)]);
         deposit(&mut state, 0);
         origin.restore(&mut state);
     }
@@ -169,7 +172,10 @@ async fn count_searches(world: &World) {
     let last = address_text(&own(KEYS.len() - 1), Devnet);
     // The backup is that of a wallet which was created here.
     let mut allowed = usize::from(!matches!(origin, Origin::Backup));
-    let knows_addresses = allowed == 0 || world.state().nodes.iter().any(|node| node.first_block == 1);
+    let has_archive = world.state().nodes.iter().any(|node| node.first_block == 1);
+    let knows_addresses = allowed == 0 || has_archive;
+    // Without id coins, only the old blocks could show that no copy has paid.
+    let again = !has_archive && world.state().ledger.rules != Rules::Coins;
     let mut commands = Vec::new();
     for number in 0..4 {
         let command = ["balance", "address", "payout"][world.below(3) as usize];
@@ -179,10 +185,10 @@ async fn count_searches(world: &World) {
             match command {
                 "balance" => wallet.balance().await.map(drop),
                 "address" => wallet.new_address().await.map(drop),
-                _ => wallet
-                    .pay(&Order::new(PAYEE, Amount(PAYOUT_UNITS + number)).with_id(number.to_string()))
-                    .await
-                    .map(drop),
+                _ => {
+                    let order = Order::new(PAYEE, Amount(PAYOUT_UNITS + number)).with_id(number.to_string());
+                    wallet.pay(&Order { again, ..order }).await.map(drop)
+                }
             }
         };
         let result = process.run(600_000, Box::pin(work)).await;
@@ -204,10 +210,11 @@ async fn repeat_payout(world: &World, customers: usize) {
     let origin = Origin::draw(world);
     {
         let mut state = world.state();
-        state.ledger = Ledger::new(1_000, [pay((&CUSTOMER.public()).into(), 100 * TIME)]);
+        state.found([pay((&CUSTOMER.public()).into(), 100 * TIME)]);
         deposit(&mut state, customers);
-        sweep(&mut state, customers);
+        sweep(&mut state, customers, Some("payout"));
         origin.restore(&mut state);
+        state.may_upgrade(2);
     }
     world.sleep_ms(3 * LAG_MS_MAX).await;
     prune(&mut world.state());
@@ -224,10 +231,8 @@ async fn repeat_payout(world: &World, customers: usize) {
 
     world.state().nodes.iter_mut().for_each(|node| node.first_block = 1);
     let order = Order { wait: Duration::from_secs(3), ..Order::new(PAYEE, Amount(PAYOUT_UNITS)).with_id("payout") };
-    let mut warned = Warned(false);
     let process = Process::start(world, 4 * STEPS);
-    let paying =
-        async { open(&process).await?.with_signer(Arc::new(KEYS.clone())).pay_observed(&order, &mut warned).await };
+    let paying = async { open(&process).await?.with_signer(Arc::new(KEYS.clone())).pay(&order).await };
     let result = process.run(600_000, Box::pin(paying)).await;
     world.sleep_ms(3 * LAG_MS_MAX).await;
     let mut state = world.state();
@@ -235,8 +240,7 @@ async fn repeat_payout(world: &World, customers: usize) {
         state.count("stopped after a restore");
     }
     let payouts = state.ledger.coins_of(PAYEE, IN_POOL).count();
-    state
-        .check(payouts == 1 || warned.0, || format!("from {origin:?}, the restored shop pays an id again: {result:?}"));
+    state.check(payouts == 1, || format!("from {origin:?}, the restored shop pays an id again: {result:?}"));
 }
 
 /// Lets some nodes begin from a snapshot, and ends the calm. Returns the next height.

@@ -1,7 +1,7 @@
 //! One run: some rough days, then a calm one on which everything must get done.
 
 use super::host::Process;
-use super::ledger::{CUSTOMER, Ledger, TIME, own, pay};
+use super::ledger::{CUSTOMER, Ledger, Rules, TIME, own, pay};
 use super::node::{LAG_MS_MAX, Mode, Node};
 use super::payers::{Books, Kind, REFUNDABLE, Wish};
 use super::shop::{FAR, FAR_UNITS, Shop};
@@ -35,7 +35,8 @@ struct Scenario {
 }
 
 pub fn run(seed: u64) -> Outcome {
-    let world = World::new(seed, Ledger::new(2_000_000, []));
+    let rules = [Rules::Coins, Rules::NoCoins, Rules::Upgraded][(seed % 3) as usize];
+    let world = World::new(seed, Ledger::new(rules, 2_000_000, []));
     world.run(Box::pin(async {
         let mut scenario = Scenario::begin(&world).await;
         for _ in 0..2 + world.below(2) {
@@ -44,6 +45,9 @@ pub fn run(seed: u64) -> Outcome {
         }
         scenario.calm_day().await;
         Box::pin(super::copies::run(&world)).await;
+        if world.one_in(2) {
+            Box::pin(super::lists::run(&world)).await;
+        }
         Box::pin(super::stake::run(&world)).await;
         if world.one_in(4) {
             Box::pin(super::restores::run(&world)).await;
@@ -75,7 +79,7 @@ impl Scenario {
             shop.watch(1_500).await;
         }
         let others = [pay(own(FAR), FAR_UNITS), pay(Owner::from(&CUSTOMER.public()), 10_000 * TIME)];
-        world.state().ledger = Ledger::new(1_000, vec![pay(own(0), units * TIME); coins].into_iter().chain(others));
+        world.state().found(vec![pay(own(0), units * TIME); coins].into_iter().chain(others));
         let refundable = shop.income(REFUNDABLE, "refundable");
         Self { world: world.clone(), shop, books: RefCell::default(), wishes: Vec::new(), open: Vec::new(), refundable }
     }
@@ -125,6 +129,7 @@ impl Scenario {
         let mut state = world.state();
         let (now_ms, count) = (state.now_ms(), state.nodes.len() as u64);
         state.ledger.advance(now_ms);
+        state.may_upgrade(8);
         let (at, tip) = (state.below(count) as usize, state.ledger.tip());
         state.nodes[at].mode = match state.below(9) {
             0 => Mode::Down,

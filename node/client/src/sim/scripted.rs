@@ -2,12 +2,14 @@
 //! stage the faults themselves.
 
 use super::host::Process;
-use super::ledger::{CUSTOMER, KEYS, Ledger, TIME, own, pay};
+use super::ledger::{CUSTOMER, KEYS, Ledger, Rules, TIME, own, pay};
 use super::node::{Mode, Node};
 use super::shop::{FAR, FAR_UNITS};
 use super::world::World;
 use crate::chain::history::{Extent, Query};
+use crate::codec::digest;
 use crate::{Chain, Error, Order, Trust, Wallet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -19,8 +21,12 @@ fn honest() -> Node {
 
 /// Runs a script in a calm world with one node.
 fn play<T>(seed: u64, script: impl AsyncFnOnce(&World) -> T) -> T {
+    play_under(Rules::Coins, seed, script)
+}
+
+fn play_under<T>(rules: Rules, seed: u64, script: impl AsyncFnOnce(&World) -> T) -> T {
     let outputs = [pay(own(0), TIME), pay(own(FAR), FAR_UNITS), pay((&CUSTOMER.public()).into(), 100 * TIME)];
-    let world = World::new(seed, Ledger::new(1_000, outputs));
+    let world = World::new(seed, Ledger::new(rules, 1_000, outputs));
     world.state().nodes = vec![honest()];
     let mut result = None;
     world.run(Box::pin(async { result = Some(script(&world).await) }));
@@ -93,15 +99,18 @@ fn a_retry_that_another_payment_blocks_names_both() {
 /// With `again`, a wallet built the very payment that it had found at its copy, and took that for its own.
 #[test]
 fn a_known_payment_of_a_copy_is_not_built_again_from_stale_coins() {
-    play(0, async |world| {
-        world.state().common_salt = Some(7);
+    // The salt of a fee comes from the first digits of its id's digest.
+    let mut seen = BTreeMap::new();
+    let with_twin = |id: String| Some([seen.insert(digest(&id)[..4].to_owned(), id.clone())?, id]);
+    let [first, second] = (0..u32::MAX).map(|number| number.to_string()).find_map(with_twin).unwrap();
+    play_under(Rules::NoCoins, 0, async |world| {
         let command = async |state: &str, again| {
             let chain = Chain::connect(Process::start(world, 1).client(), Trust::default()).await?;
             let order = Order { again, ..Order::new(Owner([9; 20]), Amount(TIME / 4)).with_id(state) };
             Wallet::new(chain, KEYS[..1].to_vec(), Some(state.as_ref()))?.pay(&order).await
         };
-        let copied = command("first", false).await.unwrap().txid;
-        assert!(matches!(command("second", false).await, Err(Error::PaidByCopy(_))));
+        let copied = command(&first, false).await.unwrap().txid;
+        assert!(matches!(command(&second, false).await, Err(Error::PaidByCopy(_))));
         let height = world.state().ledger.find(copied).unwrap().height;
         let tip = world.state().ledger.tip();
         world.state().nodes[0].mode = Mode::Lagging(tip.min(height - 1), false);
@@ -109,7 +118,7 @@ fn a_known_payment_of_a_copy_is_not_built_again_from_stale_coins() {
             world.sleep_ms(2_000).await;
             world.state().nodes[0].mode = Mode::Honest;
         };
-        let (paid, ()) = futures::future::join(Box::pin(command("second", true)), catching_up).await;
+        let (paid, ()) = futures::future::join(Box::pin(command(&second, true)), catching_up).await;
         assert_ne!(paid.unwrap().txid, copied);
     });
 }

@@ -62,7 +62,7 @@ fn found(state: &mut State) {
         let lock = Lock::Bond { validator: some_validator(state), owner: (&somebody(state)).into() };
         outputs.push(Output { amount: Amount(1_000 * TIME), lock });
     }
-    state.ledger = Ledger::new(1_000, outputs);
+    state.found(outputs);
     state.files.clear();
     state.is_calm = true;
     state.nodes.iter_mut().for_each(|node| (node.mode, node.first_block) = (Mode::Honest, 1));

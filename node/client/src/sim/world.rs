@@ -1,12 +1,13 @@
 //! The simulated world: a clock, chance, one disk, the ledger and its nodes.
 
-use super::ledger::Ledger;
+use super::ledger::{Ledger, Rules};
 use super::node::Node;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
+use timecoin_protocol::transaction::Output;
 
 /// The date at which each run begins, in milliseconds since 1970 UTC.
 pub const START_MS: u64 = 1_800_000_000_000;
@@ -20,8 +21,6 @@ pub struct State {
     /// The earliest time for which a task waits.
     wake_ms: u64,
     chance: u64,
-    /// The salt of a fee that all processes draw for now. By chance alone, few seeds would have equal ones.
-    pub common_salt: Option<u64>,
     /// Whether processes and messages are safe.
     pub is_calm: bool,
     /// Whether each single call goes to a node of its own, with its own lag.
@@ -39,6 +38,20 @@ pub struct State {
 impl State {
     pub const fn now_ms(&self) -> u64 {
         START_MS + self.uptime_ms + self.skipped_ms
+    }
+
+    /// Replaces the ledger by a new one with the same rules.
+    pub fn found(&mut self, outputs: impl IntoIterator<Item = Output>) {
+        self.ledger = Ledger::new(self.ledger.rules, 1_000, outputs);
+    }
+
+    /// Lets the next block bring id coins with this rarity, if the rules are to change at all.
+    pub fn may_upgrade(&mut self, rarity: u64) {
+        if self.ledger.rules == Rules::Upgraded && self.ledger.ids_from.is_none() && self.one_in(rarity) {
+            self.ledger.advance(self.now_ms());
+            self.ledger.ids_from = Some(self.ledger.tip() + 1);
+            self.count("upgraded");
+        }
     }
 
     /// Returns a number below `bound`.
@@ -88,7 +101,6 @@ impl World {
             skipped_ms: 0,
             wake_ms: u64::MAX,
             chance: timecoin_testkit::mix(seed, 37),
-            common_salt: None,
             is_calm: true,
             has_gateway: false,
             files: BTreeMap::new(),
