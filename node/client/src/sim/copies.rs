@@ -46,18 +46,16 @@ impl Observer for Screen<'_> {
     }
 
     fn sending(&mut self, transaction: &Transaction) {
-        if !is_cancellation(&transaction.body) {
-            self.sent.push(transaction.txid());
-            let attempt = Attempt { order: self.order, is_excused: false };
-            self.attempts.borrow_mut().entry(transaction.txid()).or_insert(attempt);
-        }
+        self.sent.push(transaction.txid());
+        let attempt = Attempt { order: self.order, is_excused: false };
+        self.attempts.borrow_mut().entry(transaction.txid()).or_insert(attempt);
     }
 }
 
 /// A fact about a state directory. It is kept as a file in there, so that it is restored and lost with the journal.
 #[derive(Clone, Copy, Debug)]
 enum Note {
-    /// Its user has passed `again` while a transaction was final.
+    /// Its user has passed `again` while a transaction was final or under way.
     Accepted(Txid),
     /// It has reported the order at this position as paid or cancelled.
     Settled(usize),
@@ -85,7 +83,7 @@ impl Note {
 struct Attempt {
     /// The position of its order.
     order: usize,
-    /// Whether it may be a second payment.
+    /// Whether it may follow a payment of its order.
     is_excused: bool,
 }
 
@@ -103,9 +101,7 @@ struct Copies<'a> {
     attempts: RefCell<BTreeMap<Txid, Attempt>>,
     /// Signed files, each with the position of its order.
     files: RefCell<Vec<(usize, Draft)>>,
-    /// The orders that were reported as cancelled.
-    cancelled: RefCell<BTreeSet<usize>>,
-    /// The orders that are closed for all copies, each with the number of payments that it had by then.
+    /// The orders whose ids are published, each with the number of payments that it had by then.
     closed: RefCell<BTreeMap<usize, usize>>,
     /// The payments that a publishing state has accepted without knowing their ids.
     unpublished: RefCell<BTreeSet<Txid>>,
@@ -122,8 +118,8 @@ pub async fn run(world: &World) {
         state.files.clear();
         state.is_calm = state.one_in(3);
     }
-    let (attempts, files, cancelled, closed, unpublished, is_careful) = Default::default();
-    let mut copies = Copies { world, orders: Vec::new(), attempts, files, cancelled, closed, unpublished, is_careful };
+    let (attempts, files, closed, unpublished, is_careful) = Default::default();
+    let mut copies = Copies { world, orders: Vec::new(), attempts, files, closed, unpublished, is_careful };
     let mut backup = Backup::default();
     let steps = if world.state().ledger.rules == Rules::Upgraded { 9 } else { 6 };
     for _ in 0..steps {
@@ -193,17 +189,21 @@ impl Copies<'_> {
         Box::pin(join(self.carry_out(one.0, "first", one.1), self.carry_out(other.0, "second", other.1))).await;
     }
 
-    /// Returns the final payments of an order, oldest first.
     fn payments(&self, order: usize) -> Vec<Transaction> {
+        self.finals(order).into_iter().filter(|done| !is_cancellation(&done.body)).collect()
+    }
+
+    /// Returns the final payments and cancellations of an order, oldest first.
+    fn finals(&self, order: usize) -> Vec<Transaction> {
         let (state, attempts) = (self.world.state(), self.attempts.borrow());
         let is_its = |done: &&Transaction| attempts.get(&done.txid()).is_some_and(|attempt| attempt.order == order);
         state.ledger.finals.iter().map(|done| &done.transaction).filter(is_its).cloned().collect()
     }
 
-    /// Notes that the user of a machine passes `again`.
+    /// Notes that the user of a machine passes `again`. That also covers what a rival sends while the command runs.
     fn accept_all(&self, machine: &str) {
         let mut state = self.world.state();
-        for txid in Vec::from_iter(state.ledger.finals.iter().map(|done| done.transaction.txid())) {
+        for txid in state.ledger.known(|_| true) {
             Note::Accepted(txid).write(&mut state, machine);
         }
     }
@@ -246,8 +246,7 @@ impl Copies<'_> {
                 [machine, submitter].into_iter().for_each(|machine| self.accept_all(machine));
             }
             let may_overlook = self.may_overlook(&earlier, machine) || self.may_overlook(&earlier, submitter);
-            let has_coins = has_coins(&self.world.state());
-            let started_ms = self.world.state().now_ms();
+            let recorder = (machine == submitter).then_some(machine);
             let process = Process::start(self.world, STEPS);
             let mut screen = Screen { order, attempts: &self.attempts, is_warned: false, sent: Vec::new() };
             let wanted = Order { again, ..self.orders[order].clone() };
@@ -261,6 +260,9 @@ impl Copies<'_> {
                     format!("{command:?}")
                 )
             });
+            if again {
+                [machine, submitter].into_iter().for_each(|machine| self.accept_all(machine));
+            }
             if screen.is_warned {
                 self.world.state().count("warned");
             }
@@ -271,26 +273,13 @@ impl Copies<'_> {
                 self.world.check(attempt.order == order, || format!("{txid} was built for two orders"));
             }
             match result {
-                Some(Ok(Some(Paid { txid, .. })) | Err(Error::Cancelled(txid))) if self.is_cancellation(txid) => {
-                    // It may be an earlier one, from before the rules had coins.
-                    let has_coins = has_coins && self.world.state().ledger.find(txid).unwrap().time_ms >= started_ms;
-                    return self.note_cancellation(
-                        order,
-                        (machine == submitter).then_some(machine),
-                        has_coins,
-                        may_overlook,
-                    );
+                Some(Ok(Some(Paid { txid, .. }))) => {
+                    return self.check_result(order, txid, matches!(command, Command::Cancel), recorder);
                 }
-                Some(Ok(Some(Paid { txid, .. })) | Err(Error::AlreadyPaid(txid))) => {
-                    let is_own = self.payments(order).iter().any(|paid| paid.txid() == txid);
-                    self.world.check(is_own, || format!("order {order} is called paid by {txid}, which is another's"));
-                    if is_id && machine == submitter {
-                        Note::Settled(order).write(&mut self.world.state(), machine);
-                    }
-                    return;
-                }
-                Some(Err(error @ (Error::Cancelled(_) | Error::IdInUse(_)))) => {
-                    return self.world.check(false, || format!("order {order} has failed wrongly: {error}"));
+                Some(Err(Error::AlreadyPaid(txid))) => return self.check_result(order, txid, false, recorder),
+                Some(Err(Error::Cancelled(txid))) => return self.check_result(order, txid, true, recorder),
+                Some(Err(Error::IdInUse(_))) => {
+                    return self.world.check(false, || format!("the id of order {order} is called another's"));
                 }
                 Some(Err(Error::IdUsed { .. })) => return self.world.state().count("outcome of an id unknown"),
                 Some(Err(doubt)) if is_doubt(&doubt) => again = Box::pin(self.resolve(&doubt, machine)).await,
@@ -299,23 +288,16 @@ impl Copies<'_> {
         }
     }
 
-    fn is_cancellation(&self, txid: Txid) -> bool {
-        self.world.state().ledger.find(txid).is_some_and(|done| is_cancellation(&done.transaction.body))
-    }
-
-    /// Checks that an id which is reported as cancelled is unpaid. A cancellation without a coin binds only its own state.
-    fn note_cancellation(&self, order: usize, machine: Option<&str>, has_coins: bool, may_overlook: bool) {
-        let payments = self.payments(order).len();
+    /// Checks that a reported transaction is the order's own final payment, or else its cancellation. The journal of
+    /// `recorder` has it from now on.
+    fn check_result(&self, order: usize, txid: Txid, is_cancelled: bool, recorder: Option<&str>) {
+        let is_it = |done: &Transaction| done.txid() == txid && is_cancellation(&done.body) == is_cancelled;
+        let is_own = self.finals(order).iter().any(is_it);
         let mut state = self.world.state();
-        state.count("id cancelled");
-        let is_first = self.cancelled.borrow_mut().insert(order);
-        state.check(payments == 0 || may_overlook || !is_first, || {
-            format!("order {order} is paid, and called cancelled")
-        });
-        if has_coins && is_first {
-            self.closed.borrow_mut().entry(order).or_insert(payments);
-        }
-        if let Some(machine) = machine {
+        let outcome = if is_cancelled { "id cancelled" } else { "order paid" };
+        state.count(outcome);
+        state.check(is_own, || format!("order {order} is wrongly reported with {txid}: {outcome}"));
+        if let Some(machine) = recorder {
             Note::Settled(order).write(&mut state, machine);
         }
     }
@@ -386,7 +368,7 @@ impl Copies<'_> {
         for order in (0..self.orders.len()).filter(|order| self.orders[*order].id.is_some()) {
             let payments = self.payments(order);
             let is_known = Note::Settled(order).is_at(&self.world.state(), machine);
-            if is_known || !self.may_overlook(&payments, machine) {
+            if is_known || !payments.is_empty() && !self.may_overlook(&payments, machine) {
                 self.closed.borrow_mut().entry(order).or_insert(payments.len());
             } else {
                 self.unpublished.borrow_mut().extend(payments.iter().map(Transaction::txid));
@@ -401,10 +383,17 @@ impl Copies<'_> {
         self.world.state().ledger.advance(now_ms);
         for order in 0..self.orders.len() {
             let payments = self.payments(order);
-            let is_excused = payments.iter().skip(1).all(|paid| self.attempts.borrow()[&paid.txid()].is_excused);
-            self.world.check(is_excused, || format!("order {order} was paid twice"));
+            let finals = self.finals(order);
+            let mut after_payment = finals.iter().skip_while(|done| is_cancellation(&done.body)).skip(1);
+            let is_excused = after_payment.all(|done| self.attempts.borrow()[&done.txid()].is_excused);
+            self.world.check(is_excused, || format!("order {order} was paid twice, or paid and then cancelled"));
+            // A cancellation from before rule set 5 binds only the state that has it.
+            let has_only_coins = self.world.state().ledger.rules == Rules::Coins;
+            let binds = |done: &Transaction| is_cancellation(&done.body) && (has_only_coins || has_id_coin(&done.body));
+            let is_kept = finals.iter().skip_while(|done| !binds(done)).all(|done| is_cancellation(&done.body));
+            self.world.check(is_kept, || format!("order {order} was paid after its cancellation"));
             let is_late = self.closed.borrow().get(&order).is_some_and(|count| payments.len() > *count);
-            self.world.check(!is_late, || format!("order {order} was paid after its cancellation or publication"));
+            self.world.check(!is_late, || format!("order {order} was paid after its publication"));
         }
     }
 }

@@ -138,6 +138,13 @@ impl Ledger {
         self.finals.iter().find(|done| done.transaction.txid() == txid)
     }
 
+    /// Returns the txids of some transactions that are final or on their way.
+    pub fn known(&self, is_wanted: fn(&TransactionBody) -> bool) -> Vec<Txid> {
+        let finals = self.finals.iter().map(|done| &done.transaction);
+        let all = finals.chain(self.travelling.iter().map(|(.., transaction)| transaction));
+        all.filter(|transaction| is_wanted(&transaction.body)).map(Transaction::txid).collect()
+    }
+
     /// Returns the final transactions with a memo.
     pub fn with_memo<'a>(&'a self, memo: &'a str) -> impl Iterator<Item = &'a Final> {
         self.finals.iter().filter(move |done| done.transaction.body.memo == memo.as_bytes())

@@ -28,7 +28,7 @@ use timecoin_protocol::hash::Txid;
 
 /// Number of steps within which a process may be killed.
 const STEPS: u64 = 300;
-const ID: &str = "wages";
+pub const ID: &str = "wages";
 
 /// The payee, amount and memo of a row.
 type Contents = (Owner, Amount, String);
@@ -79,14 +79,14 @@ pub async fn run(world: &World) {
         let mut state = world.state();
         state.found(coins);
         state.files.clear();
-        state.is_calm = state.one_in(4);
+        state.is_calm = false;
     }
     heal_nodes(world, inputs_max);
     let is_named = world.one_in(if world.state().ledger.rules == Rules::NoCoins { 20 } else { 3 });
     let (files, accepted, closed, is_stop_tried) = Default::default();
     let mut lists =
         Lists { world, is_named, versions: Vec::new(), rows_made: 0, files, accepted, closed, is_stop_tried };
-    let rows = (0..2 + world.below(5)).map(|_| lists.new_row()).collect();
+    let rows = (0..3 + world.below(4)).map(|_| lists.new_row()).collect();
     lists.versions.push(rows);
     let mut backup = Backup::default();
     for _ in 0..3 + world.below(4) {
@@ -94,7 +94,7 @@ pub async fn run(world: &World) {
         world.state().may_upgrade(3);
         lists.pause().await;
         backup.upset(world);
-        if world.one_in(3) {
+        if world.one_in(2) {
             lists.correct();
         }
     }
@@ -113,12 +113,12 @@ fn heal_nodes(world: &World, inputs_max: usize) {
     }
 }
 
-async fn progress(wallet: &Wallet, rows: Option<Vec<Row>>) -> Result<Progress<'_>, Error> {
+pub async fn progress(wallet: &Wallet, rows: Option<Vec<Row>>) -> Result<Progress<'_>, Error> {
     Box::pin(Progress::of(ListFiles::of(wallet, ID, Access::Write).await?, rows)).await
 }
 
 /// Does what `time-cli submit` does with the file of a list.
-async fn submit(wallet: &Wallet, draft: &Draft, again: bool) -> Result<(), Error> {
+pub async fn submit(wallet: &Wallet, draft: &Draft, again: bool) -> Result<(), Error> {
     let mut progress = progress(wallet, None).await?;
     let is_payment = draft.transactions().iter().all(|transaction| pays_order(&transaction.body));
     let is_done =
@@ -175,7 +175,7 @@ impl Lists<'_> {
         let mut paid = Vec::new();
         for transaction in self.world.state().ledger.finals.iter().map(|done| &done.transaction) {
             let memo = String::from_utf8_lossy(&transaction.body.memo);
-            let outputs = without_change(&transaction.body).iter();
+            let outputs = without_change(&transaction.body).iter().filter(|it| *it.lock.owner() != own(0));
             paid.extend(outputs.map(|it| (transaction.txid(), (*it.lock.owner(), it.amount, memo.to_string()))));
         }
         paid
@@ -245,9 +245,7 @@ impl Lists<'_> {
     /// Runs a command in a process of its own. Returns `None` if that is killed.
     async fn run(&self, machine: &str, command: &Command, again: bool) -> Option<Result<(), Error>> {
         if again && self.world.state().ledger.rules != Rules::Coins {
-            let state = self.world.state();
-            let without_coins = state.ledger.finals.iter().filter(|done| !has_id_coin(&done.transaction.body));
-            self.accepted.borrow_mut().extend(without_coins.map(|done| done.transaction.txid()));
+            self.accepted.borrow_mut().extend(self.world.state().ledger.known(|body| !has_id_coin(body)));
         }
         let process = Process::start(self.world, STEPS);
         let work = async { self.command(&open(&process, machine).await?, command, again).await };
@@ -273,6 +271,12 @@ impl Lists<'_> {
         let options = machines::options(again);
         let can_sign = wallet.ensure_can_sign().is_ok();
         match command {
+            // A user who interrupts the command leaves many more lists half paid than kills do.
+            Command::Pay(rows) if can_sign && self.world.state().mishap("list interrupted", 2) => {
+                let mut progress = progress(wallet, Some(rows.clone())).await?;
+                Box::pin(progress.check(&options, false, &mut ())).await?;
+                Box::pin(progress.pay_next(&options, &mut ())).await.map_err(|failure| failure.error)?;
+            }
             Command::Pay(rows) if can_sign => {
                 let list = List { wait: WAIT, again, ..List::new(ID, rows.clone()) };
                 let txids = Box::pin(wallet.pay_list(&list, &mut ())).await?;
@@ -394,7 +398,7 @@ impl Lists<'_> {
             let has_old_parts =
                 paid.iter().any(|(txid, _)| !has_id_coin(&state.ledger.find(*txid).unwrap().transaction.body));
             // A publication does not say how its ids were used.
-            has_old_parts && is_published(&state) || self.is_named && !has_coins(&state)
+            has_old_parts && state.ledger.with_memo("ids").next().is_some() || self.is_named && !has_coins(&state)
         };
         if is_hopeless || self.is_stop_tried.get() || !self.accepted.borrow().is_empty() {
             return;
@@ -407,10 +411,16 @@ impl Lists<'_> {
         }
         self.versions.push(rows.clone());
         let mut result = None;
-        for _ in 0..=paid.len() {
+        for _ in 0..3 + paid.len() {
             result = self.run("third", &Command::Pay(rows.clone()), false).await;
-            let Some(Err(Error::PaidByCopy(txid))) = result else { break };
-            self.run("third", &Command::Adopt(rows.clone(), txid), false).await;
+            match result {
+                Some(Err(Error::PaidByCopy(txid))) => {
+                    drop(self.run("third", &Command::Adopt(rows.clone(), txid), false).await)
+                }
+                // The lag behind a gateway can outlast the short wait.
+                Some(Err(Error::NotFinal { .. } | Error::Rejected { .. })) => self.pause().await,
+                _ => break,
+            }
         }
         self.world.check(matches!(result, Some(Ok(()))), || format!("a list cannot be finished: {result:?}"));
         self.pause().await;

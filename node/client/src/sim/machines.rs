@@ -1,7 +1,7 @@
 //! The copies of one wallet: two machines with its key and a watch-only one, whose states are restored or lost.
 
 use super::host::Process;
-use super::ledger::{IN_POOL, KEYS, Rules, own};
+use super::ledger::{IN_POOL, KEYS, Rules, TIME, own, pay};
 use super::node::{LAG_MS_MAX, Mode};
 use super::world::{State, World};
 use crate::keys::{IdKey, PUBLISHED};
@@ -68,7 +68,7 @@ pub async fn publish(wallet: &Wallet, again: bool) -> Result<(), Error> {
 pub struct Backup(BTreeMap<PathBuf, String>);
 
 impl Backup {
-    /// Changes a state directory and a node.
+    /// Changes a state directory and a node, and may bring money.
     pub fn upset(&mut self, world: &World) {
         let machine = some_machine(world);
         let mut state = world.state();
@@ -84,6 +84,11 @@ impl Backup {
                 state.count("state lost");
             }
             _ => {}
+        }
+        // Copies that see the same coins choose the same, and their conflict would hide a missing guard.
+        if state.one_in(2) {
+            let (now_ms, whole) = (state.now_ms(), [4, 7, 20, 300][state.below(4) as usize]);
+            state.ledger.reward(pay(own(0), whole * TIME), now_ms);
         }
         let count = state.nodes.len() as u64;
         let (at, tip) = (state.below(count) as usize, state.ledger.tip());

@@ -39,6 +39,10 @@ pub fn run(seed: u64) -> Outcome {
     let world = World::new(seed, Ledger::new(rules, 2_000_000, []));
     world.run(Box::pin(async {
         let mut scenario = Scenario::begin(&world).await;
+        if std::env::var_os("WALLET_IDS_ONLY").is_some() {
+            Box::pin(super::copies::run(&world)).await;
+            return Box::pin(super::lists::run(&world)).await;
+        }
         for _ in 0..2 + world.below(2) {
             scenario.rough_day().await;
             scenario.night();
