@@ -78,6 +78,10 @@ impl Wallet {
         let payments = self.payments_among(&unknown).await?;
         warnings.extend(payments.iter().map(|(entry, body)| self.describe(entry, body.as_ref())));
         let equal = payments.iter().find(|(_, body)| body.as_ref().is_some_and(|body| order.fits(body)));
+        // From the stale coins of a lagging node, this order could become that very transaction, and pass for paid.
+        if let Some((entry, _)) = equal.filter(|(entry, _)| entry.is_final()) {
+            self.journal.mark_final(entry.txid).await?;
+        }
         match (equal.or(payments.first()), gap) {
             (Some((entry, _)), _) if !order.again => return Err(Error::PaidByCopy(entry.txid)),
             (_, Some(gap)) if !order.again => return Err(Error::Unaccounted(gap)),
