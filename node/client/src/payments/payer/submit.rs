@@ -3,6 +3,7 @@
 use super::old_ids::pays_order;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
+use crate::chain::ids::IdUse;
 use crate::chain::sending::{Settled, is_cancellation, rejected};
 use crate::keys::{Draft, has_id_coin, shares_id, unsigned};
 use crate::payments::journal::{Author, Open, Record, Stage};
@@ -163,6 +164,9 @@ impl Wallet {
         submission: Submission<'_>,
         observer: &mut impl Observer,
     ) -> Result<Paid, Error> {
+        if let Some(id) = submission.id {
+            Box::pin(self.refuse_used_id(id, transaction)).await?;
+        }
         let txid = transaction.txid();
         let is_own = |record: &Record| record.is_idle() && record.has(txid);
         let mut open = self.journal.lock().await?;
@@ -211,6 +215,23 @@ impl Wallet {
                 Ok(paid)
             }
         }
+    }
+
+    /// Fails if a transaction from before rule set 5 is for an id whose coin has been spent since. The validators would
+    /// not stop it, and the rule for old ids overlooks cancellations and publications.
+    async fn refuse_used_id(&self, id: &str, transaction: &Transaction) -> Result<(), Error> {
+        if has_id_coin(&transaction.body) || self.keys.id_key.is_none() || !self.regime().await?.has_coins() {
+            return Ok(());
+        }
+        let refusal = match self.chain.id_uses(&self.id_coins(&[id.to_owned()])?).await?.pop() {
+            None | Some(IdUse::Unspent) => return Ok(()),
+            Some(IdUse::Pending(txid)) => Error::Unfinished { txid, why: "has the id of this file".to_owned() },
+            Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => Error::Cancelled(paid.txid),
+            Some(IdUse::Final(paid)) => Error::AlreadyPaid(paid.txid),
+            Some(IdUse::Unknown(height)) => Error::IdUsed { what: format!("the id {id:?}"), height },
+        };
+        // The file may have been submitted before, and its id published since.
+        self.chain.winner(std::slice::from_ref(transaction)).await.map(drop).ok_or(refusal)
     }
 
     /// Returns the record that a transaction from another copy of the wallet is to enter, if it needs one. Fails if its

@@ -1,7 +1,7 @@
 //! Decides whether the rest of a list may be paid, and pays, drafts or submits it.
 
 use super::{Progress, sum};
-use crate::keys::{BuildError, Draft, SelectionError};
+use crate::keys::{BuildError, Draft, SelectionError, has_id_coin};
 use crate::payments::payer::{PayFailure, Prices, SALTS, Submission, pays_order};
 use crate::{Error, Observer, Order, Paid};
 use std::time::Duration;
@@ -209,6 +209,10 @@ impl Progress<'_> {
             .iter()
             .any(|transaction| pays_order(&transaction.body) && !self.fees.contains_key(&transaction.txid()))
         {
+            // A copy may have cancelled the coins of the rows, which would not stop a file from before rule set 5.
+            if transactions.iter().any(|transaction| !has_id_coin(&transaction.body)) {
+                Box::pin(self.read_chain()).await?;
+            }
             self.ensure_may_go_on()?;
             self.files.save_draft(transactions).await?;
             self.expect(transactions.iter().skip(1).cloned().collect());
