@@ -3,7 +3,9 @@
 //! Until the list has begun, one cancellation spends its own coin, which every first part needs. Afterwards it takes the
 //! coins of all unpaid rows, since any copy may have signed a part for them.
 
-use super::Progress;
+use super::progress::lines;
+use super::tally::Stray;
+use super::{Progress, Row};
 use crate::keys::Draft;
 use crate::payments::payer::Prices;
 use crate::{Error, Order};
@@ -39,6 +41,28 @@ impl Progress<'_> {
         Ok(orders)
     }
 
+    /// Fails if a row seems unpaid only because a copy has paid it with other contents. The user would pay it again.
+    fn ensure_rest_is_unpaid(&self) -> Result<(), Error> {
+        let tally = &self.tally;
+        let may_be_paid = |(at, row): &(usize, &Row)| {
+            let is_its = |stray: &Stray| match stray.row {
+                Some(paid) => paid == *at,
+                None => !tally.is_named() && *stray.output.lock.owner() == row.to,
+            };
+            tally.strays.iter().any(is_its)
+        };
+        let changed = Vec::from_iter(tally.unpaid().filter(may_be_paid).map(|(_, row)| row.line));
+        if changed.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Limit(format!(
+            "the list is stopped, but a copy of the wallet may have paid {} with other contents\nnext: `time-cli status \
+             --id {} --list FILE` with that copy's list tells which rows are unpaid",
+            lines(changed.into_iter()),
+            crate::text::quoted(&tally.id)
+        )))
+    }
+
     /// Cancels until receipts show that no unpaid row can be paid. With `draft_bytes_max`, it returns the draft of the
     /// cancellations instead, if any are needed.
     pub(crate) async fn stop(
@@ -67,7 +91,10 @@ impl Progress<'_> {
                 let draft = wallet.draft_chain(orders.into_iter().rev(), &prices, bytes_max, &mut ()).await?;
                 return self.files.save_draft(draft.transactions()).await.map(|()| Some(draft));
             }
-            let Some(order) = orders.pop() else { return self.files.end().await.map(|()| None) };
+            let Some(order) = orders.pop() else {
+                self.files.end().await?;
+                return self.ensure_rest_is_unpaid().map(|()| None);
+            };
             match wallet.pay_after(None, &order, &prices, &mut ()).await {
                 Ok(paid) => {
                     self.note(&paid, true);
