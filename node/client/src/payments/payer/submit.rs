@@ -170,8 +170,14 @@ impl Wallet {
         let txid = transaction.txid();
         let is_own = |record: &Record| record.is_idle() && record.has(txid);
         let mut open = self.journal.lock().await?;
+        let needs_check = |record: &Record| match record.facts.stage {
+            Stage::Reserved => true,
+            // The first try may have been lost, and a copy may have paid the id since. No coin would stop this one.
+            Stage::Signed | Stage::Sent => record.facts.id.is_some() && !has_id_coin(&transaction.body),
+            Stage::Proved | Stage::Failed => false,
+        };
         let record = match open.take(is_own) {
-            Some(record) => Some(record).filter(|record| record.facts.stage == Stage::Reserved),
+            Some(record) => Some(record).filter(needs_check),
             None => self.record_for(transaction, submission, &mut open).await?,
         };
         if let Some(mut record) = record {
