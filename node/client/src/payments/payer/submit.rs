@@ -180,6 +180,7 @@ impl Wallet {
             Some(record) => Some(record).filter(needs_check),
             None => self.record_for(transaction, submission, &mut open).await?,
         };
+        let mut was_final = false;
         if let Some(mut record) = record {
             record.facts.again |= submission.again;
             match Box::pin(self.check_file(transaction, submission, &record, &open, observer)).await {
@@ -189,7 +190,7 @@ impl Wallet {
                         return Err(error);
                     }
                 }
-                _ => {}
+                checked => was_final = checked.is_err(),
             }
             record.facts.stage = Stage::Signed;
             let attempt = (!record.has(txid)).then(|| unsigned(transaction.body.clone()));
@@ -197,7 +198,8 @@ impl Wallet {
         }
         drop(open);
         let paid = match self.chain.submit_one(transaction, submission.wait, observer).await? {
-            Settled::Paid(paid) => paid,
+            // The node that has answered may not have known the receipt yet.
+            Settled::Paid(paid) => Paid { earlier: paid.earlier || was_final, ..paid },
             Settled::Defeated(winner) => {
                 self.end_defeated(self.journal.lock().await?, &winner).await?;
                 let is_same = !submission.is_list && shares_id(&transaction.body, &winner)

@@ -232,6 +232,8 @@ impl Progress<'_> {
         if self.fees.contains_key(&txid) || self.cancellations.contains_key(&txid) {
             return Ok(None);
         }
+        // A part that was final before passes without the check, which is then still due for the next.
+        let submission = Submission { is_first: !self.has_submitted, ..submission };
         let paid = match Box::pin(self.wallet().submit_one(transaction, submission, observer)).await {
             Err(error @ (Error::Rejected { .. } | Error::AlreadyPaid(_))) => {
                 return Err(Error::Limit(format!(
@@ -241,6 +243,7 @@ impl Progress<'_> {
             }
             result => result?,
         };
+        self.has_submitted |= !paid.earlier;
         if paid.proven.is_some() {
             self.note(&paid, true);
             self.live.clear();

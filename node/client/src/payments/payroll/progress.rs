@@ -53,6 +53,8 @@ pub(crate) struct Progress<'a> {
     pub(super) prices: Option<(Prices, Duration)>,
     /// The part that this process has just paid.
     pub(super) last: Option<Paid>,
+    /// Whether this process has sent a part of a file, and so has accounted for the wallet's spends.
+    pub(super) has_submitted: bool,
 }
 
 /// Returns some lines of the list as a text.
@@ -115,6 +117,7 @@ impl<'a> Progress<'a> {
             is_saved,
             prices: None,
             last: None,
+            has_submitted: false,
             files,
         };
         progress.read_journal().await?;
