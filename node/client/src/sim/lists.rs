@@ -4,7 +4,7 @@
 //! *account* is a row with its own id, or else all rows of a payee.
 //!
 //! - Nobody is overpaid: all payments to an account are rows of one version. Only payments without id coins that the
-//!   user has accepted with `again` do not count.
+//!   user has accepted with `again`, before the wallet published, do not count.
 //! - Success means that every row is paid, by the transaction that is named for it.
 //! - After a stop with id coins, no account that it has called unpaid gets anything.
 //! - Unless it was stopped, a new state directory can finish the list.
@@ -244,7 +244,8 @@ impl Lists<'_> {
 
     /// Runs a command in a process of its own. Returns `None` if that is killed.
     async fn run(&self, machine: &str, command: &Command, again: bool) -> Option<Result<(), Error>> {
-        if again && self.world.state().ledger.rules != Rules::Coins {
+        let may_accept = self.world.state().ledger.rules != Rules::Coins;
+        if again && may_accept && !is_published(&self.world.state()) {
             self.accepted.borrow_mut().extend(self.world.state().ledger.known(|body| !has_id_coin(body)));
         }
         let process = Process::start(self.world, STEPS);

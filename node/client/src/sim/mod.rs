@@ -6,9 +6,11 @@
 //! paid twice, that success means that this order was paid, that a failure names an attempt that lives,
 //! that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
-//! Each seed then runs [`copies`], in which the wallet has backups and copies, and [`stake`], in which it bonds and is
-//! slashed. Every fourth goes on with [`restores`], in which a large wallet is restored without its old blocks, and every
-//! fourth ends with the half-signed drafts of [`groups`].
+//! Each seed then runs [`copies`], in which the wallet has backups and copies, every second one their [`lists`], and each
+//! one [`stake`], in which the wallet bonds and is slashed. Every fourth goes on with [`restores`], in which a large wallet
+//! is restored without its old blocks, and every fourth ends with the half-signed drafts of [`groups`].
+//!
+//! A third of the seeds have id coins from the genesis on, a third never, and a third get them during the run.
 //!
 //! The wallet's code is the real one, with real receipts. The nodes are a model: [`ledger`] is the
 //! truth, and [`node`] answers from it. A liar does not leave payments out of a history, since no
@@ -17,6 +19,9 @@
 //! ```sh
 //! WALLET_SEEDS=0..100000 cargo test --release -p timecoin-client --lib sim::seeds -- --ignored --nocapture
 //! ```
+//!
+//! `WALLET_IDS_ONLY=1` runs only `copies` and `lists`, which gives each seed another meaning. `WALLET_SAFEGUARDS=Salt,IdCoin`
+//! limits the mutation test to those rules.
 
 mod copies;
 mod groups;
@@ -29,11 +34,13 @@ mod payers;
 mod restores;
 mod scenario;
 mod scripted;
+mod scripted_files;
 mod shop;
 mod stake;
 mod world;
 
 use crate::safeguard::{ALL, REMOVED, Safeguard};
+use scenario::Scope;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Mutex;
@@ -92,7 +99,19 @@ fn seeds() {
             "restored",
             "state lost",
             "two at once",
-            "one transaction for two orders",
+            "one id at once",
+            "one list at once",
+            "id cancelled",
+            "id called unspent",
+            "outcome of an id unknown",
+            "upgraded",
+            "adopted",
+            "published",
+            "list corrected",
+            "list submitted",
+            "list stopped",
+            "list paid",
+            "part adopted",
             "stopped by a copy",
             "warned",
             "retry failed",
@@ -129,7 +148,7 @@ fn each_removed_rule_is_noticed() {
 #[ignore = "in the full tier"]
 fn a_height_from_another_node_makes_the_watcher_skip_payments() {
     REMOVED.set(Some(Safeguard::OwnTip));
-    let skips = |seed: &u64| scenario::run(*seed).violation.is_some_and(|text| text.starts_with("the shop has booked"));
+    let skips = |seed: &u64| scenario::run_within(Scope::Days, *seed).violation.is_some_and(|text| text.starts_with("the shop has booked"));
     // Few seeds show it, so the search begins at a known one.
     let seed = (136..136 + SEEDS_PER_SAFEGUARD).find(skips).expect("no seed loses a payment");
     REMOVED.set(None);

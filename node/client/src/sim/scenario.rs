@@ -34,12 +34,26 @@ struct Scenario {
     refundable: Txid,
 }
 
+/// The scenarios of a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    All,
+    /// Only the days of the payers and the shop, with which a whole run begins.
+    Days,
+    /// Only the copies and their lists.
+    Ids,
+}
+
 pub fn run(seed: u64) -> Outcome {
+    run_within(if std::env::var_os("WALLET_IDS_ONLY").is_some() { Scope::Ids } else { Scope::All }, seed)
+}
+
+pub fn run_within(scope: Scope, seed: u64) -> Outcome {
     let rules = [Rules::Coins, Rules::NoCoins, Rules::Upgraded][(seed % 3) as usize];
     let world = World::new(seed, Ledger::new(rules, 2_000_000, []));
     world.run(Box::pin(async {
         let mut scenario = Scenario::begin(&world).await;
-        if std::env::var_os("WALLET_IDS_ONLY").is_some() {
+        if scope == Scope::Ids {
             Box::pin(super::copies::run(&world)).await;
             return Box::pin(super::lists::run(&world)).await;
         }
@@ -48,6 +62,9 @@ pub fn run(seed: u64) -> Outcome {
             scenario.night();
         }
         scenario.calm_day().await;
+        if scope == Scope::Days {
+            return;
+        }
         Box::pin(super::copies::run(&world)).await;
         if world.one_in(2) {
             Box::pin(super::lists::run(&world)).await;

@@ -3,14 +3,11 @@
 
 use super::host::Process;
 use super::ledger::{CUSTOMER, KEYS, Ledger, Rules, TIME, own, pay};
-use super::lists;
-use super::machines::{self, PAUSE_MS, WAIT, WATCH_ONLY, options};
 use super::node::{Mode, Node};
 use super::shop::{FAR, FAR_UNITS};
 use super::world::World;
 use crate::chain::history::{Extent, Query};
 use crate::codec::digest;
-use crate::payments::payroll::{List, Row};
 use crate::{Chain, Error, Order, Trust, Wallet};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,11 +20,11 @@ fn honest() -> Node {
 }
 
 /// Runs a script in a calm world with one node.
-fn play<T>(seed: u64, script: impl AsyncFnOnce(&World) -> T) -> T {
+pub fn play<T>(seed: u64, script: impl AsyncFnOnce(&World) -> T) -> T {
     play_under(Rules::Coins, seed, script)
 }
 
-fn play_under<T>(rules: Rules, seed: u64, script: impl AsyncFnOnce(&World) -> T) -> T {
+pub fn play_under<T>(rules: Rules, seed: u64, script: impl AsyncFnOnce(&World) -> T) -> T {
     let outputs = [pay(own(0), TIME), pay(own(FAR), FAR_UNITS), pay((&CUSTOMER.public()).into(), 100 * TIME)];
     let world = World::new(seed, Ledger::new(rules, 1_000, outputs));
     world.state().nodes = vec![honest()];
@@ -123,75 +120,6 @@ fn a_known_payment_of_a_copy_is_not_built_again_from_stale_coins() {
         };
         let (paid, ()) = futures::future::join(Box::pin(command(&second, true)), catching_up).await;
         assert_ne!(paid.unwrap().txid, copied);
-    });
-}
-
-async fn wallet_at(world: &World, machine: &str) -> Wallet {
-    machines::open(&Process::start(world, 1), machine).await.unwrap()
-}
-
-/// Brings rule set 5, and a coin that copies prefer to the one of an earlier file.
-async fn upgrade(world: &World) {
-    let now_ms = world.state().now_ms();
-    world.state().may_upgrade(1);
-    world.state().ledger.income(own(0), TIME / 2, "", now_ms);
-    world.sleep_ms(PAUSE_MS).await;
-}
-
-/// Returns a list with a part for each row.
-fn wages(units: [u64; 3]) -> Vec<Row> {
-    let row = |(at, units)| Row { memo: format!("row {at}"), ..Row::new(Owner([at; 20]), Amount(units)) };
-    (10..).zip(units).map(row).collect()
-}
-
-/// Only the journal was asked about a file without an id coin, and it takes a copy's cancellation for harmless.
-#[test]
-fn a_file_from_before_id_coins_is_refused_after_a_copy_has_cancelled_its_id() {
-    play_under(Rules::Upgraded, 0, async |world| {
-        let order = Order::new(Owner([9; 20]), Amount(TIME / 4)).with_id("old");
-        let mut file = wallet_at(world, WATCH_ONLY).await.draft(&order, &mut ()).await.unwrap();
-        file.sign(&KEYS[..1]);
-        upgrade(world).await;
-        wallet_at(world, "first").await.cancel_id("old", &options(false), &mut ()).await.unwrap();
-        for (machine, again) in [(WATCH_ONLY, false), ("second", false), ("second", true)] {
-            let result = wallet_at(world, machine).await.submit_checked(&file, again, WAIT, &mut ()).await;
-            assert!(matches!(result, Err(Error::Cancelled(_))), "{machine}: {result:?}");
-        }
-    });
-}
-
-#[test]
-fn the_rest_of_a_file_from_before_id_coins_is_refused_after_a_copy_has_stopped_its_list() {
-    play_under(Rules::Upgraded, 0, async |world| {
-        let rows = wages([TIME / 10; 3]);
-        let twin = wallet_at(world, WATCH_ONLY).await;
-        let mut drafting = lists::progress(&twin, Some(rows.clone())).await.unwrap();
-        let mut file = drafting.draft(&options(false), usize::MAX, &mut ()).await.unwrap();
-        drop(drafting);
-        file.sign(&KEYS[..1]);
-        let begun = twin.chain().send(&file.transactions()[0], None, WAIT).await.unwrap().txid;
-        upgrade(world).await;
-        let first = wallet_at(world, "first").await;
-        let mut stopping = lists::progress(&first, Some(rows)).await.unwrap();
-        stopping.adopt(begun).await.unwrap();
-        stopping.stop(&options(false), None).await.unwrap();
-        assert!(lists::submit(&twin, &file, false).await.is_err());
-        assert_eq!(world.state().ledger.with_memo("row 11").count(), 0);
-    });
-}
-
-/// The stop wrote the row out as unpaid, and so invited a second payment.
-#[test]
-fn a_stop_does_not_call_a_row_unpaid_that_a_copy_has_corrected_and_paid() {
-    play(0, async |world| {
-        let first = wallet_at(world, "first").await;
-        let mut progress = lists::progress(&first, Some(wages([TIME / 10; 3]))).await.unwrap();
-        progress.pay_next(&options(false), &mut ()).await.map_err(|failure| failure.error).unwrap();
-        drop(progress);
-        let corrected = List::new(lists::ID, wages([TIME / 10, TIME / 5, TIME / 10]));
-        wallet_at(world, "second").await.pay_list(&corrected, &mut ()).await.unwrap();
-        let result = lists::progress(&first, None).await.unwrap().stop(&options(false), None).await;
-        assert!(result.unwrap_err().to_string().contains("other contents"));
     });
 }
 

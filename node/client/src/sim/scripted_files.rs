@@ -1,0 +1,124 @@
+//! [Regression tests](super::scripted) in which a signed file or a stop meets the work of a copy.
+
+use super::host::Process;
+use super::ledger::{KEYS, Rules, TIME, own};
+use super::lists;
+use super::machines::{self, PAUSE_MS, WAIT, WATCH_ONLY, options};
+use super::node::Mode;
+use super::scripted::{play, play_under};
+use super::world::World;
+use crate::keys::Draft;
+use crate::payments::payroll::{List, Row};
+use crate::{Error, Order, Wallet};
+use std::time::Duration;
+use timecoin_protocol::address::Owner;
+use timecoin_protocol::amount::Amount;
+use timecoin_protocol::hash::Txid;
+use timecoin_protocol::transaction::Transaction;
+
+async fn wallet_at(world: &World, machine: &str) -> Wallet {
+    machines::open(&Process::start(world, 1), machine).await.unwrap()
+}
+
+/// Brings rule set 5 if the rules are to change, and a coin that copies prefer to the one of an earlier file.
+async fn upgrade(world: &World) {
+    let now_ms = world.state().now_ms();
+    world.state().may_upgrade(1);
+    world.state().ledger.income(own(0), TIME / 2, "", now_ms);
+    world.sleep_ms(PAUSE_MS).await;
+}
+
+/// Returns a list with a part for each row.
+fn wages(units: [u64; 3]) -> Vec<Row> {
+    let row = |(at, units)| Row { memo: format!("row {at}"), ..Row::new(Owner([at; 20]), Amount(units)) };
+    (10..).zip(units).map(row).collect()
+}
+
+/// Drafts and signs a list, and sends its first part past all journals. Returns the file and that part.
+async fn begin_elsewhere(world: &World, rows: Vec<Row>) -> (Draft, Txid) {
+    let twin = wallet_at(world, WATCH_ONLY).await;
+    let mut progress = lists::progress(&twin, Some(rows)).await.unwrap();
+    let mut file = progress.draft(&options(false), usize::MAX, &mut ()).await.unwrap();
+    file.sign(&KEYS[..1]);
+    let begun = twin.chain().send(&file.transactions()[0], None, WAIT).await.unwrap().txid;
+    (file, begun)
+}
+
+/// Only the journal was asked about a file without an id coin, and it takes a copy's cancellation for harmless.
+#[test]
+fn a_file_from_before_id_coins_is_refused_after_a_copy_has_cancelled_its_id() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let order = Order::new(Owner([9; 20]), Amount(TIME / 4)).with_id("old");
+        let mut file = wallet_at(world, WATCH_ONLY).await.draft(&order, &mut ()).await.unwrap();
+        file.sign(&KEYS[..1]);
+        upgrade(world).await;
+        wallet_at(world, "first").await.cancel_id("old", &options(false), &mut ()).await.unwrap();
+        for (machine, again) in [(WATCH_ONLY, false), ("second", false), ("second", true)] {
+            let result = wallet_at(world, machine).await.submit_checked(&file, again, WAIT, &mut ()).await;
+            assert!(matches!(result, Err(Error::Cancelled(_))), "{machine}: {result:?}");
+        }
+    });
+}
+
+#[test]
+fn the_rest_of_a_file_from_before_id_coins_is_refused_after_a_copy_has_stopped_its_list() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let rows = wages([TIME / 10; 3]);
+        let (file, begun) = begin_elsewhere(world, rows.clone()).await;
+        upgrade(world).await;
+        let first = wallet_at(world, "first").await;
+        let mut stopping = lists::progress(&first, Some(rows)).await.unwrap();
+        stopping.adopt(begun).await.unwrap();
+        stopping.stop(&options(false), None).await.unwrap();
+        assert!(lists::submit(&wallet_at(world, WATCH_ONLY).await, &file, false).await.is_err());
+        assert_eq!(world.state().ledger.with_memo("row 11").count(), 0);
+    });
+}
+
+/// The stop wrote the row out as unpaid, and so invited a second payment.
+#[test]
+fn a_stop_does_not_call_a_row_unpaid_that_a_copy_has_corrected_and_paid() {
+    play(0, async |world| {
+        let first = wallet_at(world, "first").await;
+        let mut progress = lists::progress(&first, Some(wages([TIME / 10; 3]))).await.unwrap();
+        progress.pay_next(&options(false), &mut ()).await.map_err(|failure| failure.error).unwrap();
+        drop(progress);
+        let corrected = List::new(lists::ID, wages([TIME / 10, TIME / 5, TIME / 10]));
+        wallet_at(world, "second").await.pay_list(&corrected, &mut ()).await.unwrap();
+        let result = lists::progress(&first, None).await.unwrap().stop(&options(false), None).await;
+        assert!(result.unwrap_err().to_string().contains("other contents"));
+    });
+}
+
+/// The first submission was lost, and the second one skipped the rule for old ids.
+#[test]
+fn a_file_that_is_submitted_once_more_stops_at_the_payment_of_a_copy() {
+    play_under(Rules::NoCoins, 0, async |world| {
+        let order = Order::new(Owner([9; 20]), Amount(TIME / 4)).with_id("old");
+        let twin = wallet_at(world, WATCH_ONLY).await;
+        let mut file = twin.draft(&order, &mut ()).await.unwrap();
+        file.sign(&KEYS[..1]);
+        let mut crash = |_: &Transaction| world.state().nodes[0].mode = Mode::Down;
+        assert!(matches!(twin.submit(&file, Duration::from_secs(1), &mut crash).await, Err(Error::NotFinal { .. })));
+        world.state().nodes[0].mode = Mode::Honest;
+        upgrade(world).await;
+        wallet_at(world, "first").await.pay(&order).await.unwrap();
+        let result = twin.submit(&file, WAIT, &mut ()).await;
+        assert!(matches!(result, Err(Error::PaidByCopy(_))), "{result:?}");
+    });
+}
+
+/// The first part passed since it was final, and the rule for old ids was then skipped for the others.
+#[test]
+fn a_file_whose_first_part_is_final_stops_at_the_payment_of_a_copy() {
+    play_under(Rules::NoCoins, 0, async |world| {
+        let rows = wages([TIME / 10; 3]);
+        let (file, begun) = begin_elsewhere(world, rows.clone()).await;
+        upgrade(world).await;
+        let first = wallet_at(world, "first").await;
+        lists::progress(&first, Some(rows.clone())).await.unwrap().adopt(begun).await.unwrap();
+        first.pay_list(&List::new(lists::ID, rows), &mut ()).await.unwrap();
+        let result = lists::submit(&wallet_at(world, "second").await, &file, false).await;
+        assert!(matches!(result, Err(Error::PaidByCopy(_))), "{result:?}");
+    });
+}
