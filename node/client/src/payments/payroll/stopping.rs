@@ -56,8 +56,8 @@ impl Progress<'_> {
             return Ok(());
         }
         Err(Error::Limit(format!(
-            "the list is stopped, but a copy of the wallet may have paid {} with other contents\nnext: `time-cli status \
-             --id {} --list FILE` with that copy's list tells which rows are unpaid",
+            "the list is stopped, but a copy of the wallet may have paid {} with other contents\nnext: \
+             `time-cli status --id {} --list FILE` with that copy's list tells which rows are unpaid",
             lines(changed.into_iter()),
             crate::text::quoted(&tally.id)
         )))
