@@ -53,7 +53,7 @@ impl Observer for Screen<'_> {
 }
 
 /// A fact about a state directory. It is kept as a file in there, so that it is restored and lost with the journal.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 enum Note {
     /// Its user has passed `again` while a transaction was final or under way.
     Accepted(Txid),
@@ -87,7 +87,7 @@ struct Attempt {
     is_excused: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 enum Command<'a> {
     Pay,
     Cancel,
@@ -255,10 +255,12 @@ impl Copies<'_> {
             self.world.state().trace(|| {
                 let result =
                     result.as_ref().map(|result| result.as_ref().map(|paid| paid.as_ref().map(|paid| paid.txid)));
-                format!(
-                    "order {order} at {machine}, {submitter}: {:.6}, again: {again}: {result:?}",
-                    format!("{command:?}")
-                )
+                let name = match command {
+                    Command::Pay => "pay",
+                    Command::Cancel => "cancel",
+                    Command::Submit(_) => "submit",
+                };
+                format!("order {order} at {machine}, {submitter}: {name}, again: {again}: {result:?}")
             });
             if again {
                 [machine, submitter].into_iter().for_each(|machine| self.accept_all(machine));

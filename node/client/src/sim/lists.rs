@@ -249,7 +249,7 @@ impl Lists<'_> {
             self.accepted.borrow_mut().extend(self.world.state().ledger.known(|body| !has_id_coin(body)));
         }
         let process = Process::start(self.world, STEPS);
-        let work = async { self.command(&open(&process, machine).await?, command, again).await };
+        let work = async { Box::pin(self.command(&open(&process, machine).await?, command, again)).await };
         let result = process.run(600_000, Box::pin(work)).await;
         self.world.state().trace(|| {
             let what = match command {

@@ -6,9 +6,9 @@
 //! paid twice, that success means that this order was paid, that a failure names an attempt that lives,
 //! that refunds stay within their payment,
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
-//! Each seed then runs [`copies`], in which the wallet has backups and copies, every second one their [`lists`], and each
-//! one [`stake`], in which the wallet bonds and is slashed. Every fourth goes on with [`restores`], in which a large wallet
-//! is restored without its old blocks, and every fourth ends with the half-signed drafts of [`groups`].
+//! Each seed then runs [`copies`], in which the wallet has backups and copies, every second one their [`lists`], and
+//! each one [`stake`], in which the wallet bonds and is slashed. Every fourth goes on with [`restores`], in which a
+//! large wallet is restored without its old blocks, and every fourth ends with the half-signed drafts of [`groups`].
 //!
 //! A third of the seeds have id coins from the genesis on, a third never, and a third get them during the run.
 //!
@@ -20,8 +20,8 @@
 //! WALLET_SEEDS=0..100000 cargo test --release -p timecoin-client --lib sim::seeds -- --ignored --nocapture
 //! ```
 //!
-//! `WALLET_IDS_ONLY=1` runs only `copies` and `lists`, which gives each seed another meaning. `WALLET_SAFEGUARDS=Salt,IdCoin`
-//! limits the mutation test to those rules.
+//! `WALLET_IDS_ONLY=1` runs only `copies` and `lists`, which gives each seed another meaning.
+//! `WALLET_SAFEGUARDS=Salt,IdCoin` limits the mutation test to those rules.
 
 mod copies;
 mod groups;
@@ -148,9 +148,11 @@ fn each_removed_rule_is_noticed() {
 #[ignore = "in the full tier"]
 fn a_height_from_another_node_makes_the_watcher_skip_payments() {
     REMOVED.set(Some(Safeguard::OwnTip));
-    let skips = |seed: &u64| scenario::run_within(Scope::Days, *seed).violation.is_some_and(|text| text.starts_with("the shop has booked"));
+    let skips = |seed: &u64| {
+        scenario::run_within(Scope::Days, *seed).violation.is_some_and(|text| text.starts_with("the shop has booked"))
+    };
     // Few seeds show it, so the search begins at a known one.
-    let seed = (136..136 + SEEDS_PER_SAFEGUARD).find(skips).expect("no seed loses a payment");
+    let seed = (583..583 + SEEDS_PER_SAFEGUARD).find(skips).expect("no seed loses a payment");
     REMOVED.set(None);
     assert_eq!(scenario::run(seed).violation, None, "seed {seed}");
     eprintln!("seed {seed} loses a payment");

@@ -4,9 +4,9 @@
 //! again. The watcher must report each deposit, and the balance must be the ledger's. The wallet is large enough to
 //! ask only about its [active](crate::chain::balance_cache) addresses.
 //!
-//! The sweep was a payout with an id, which the restored wallet repeats. It must not pay again, whatever state it has come
-//! from, and whichever nodes it has searched at. And as long as nothing fails, only one of its commands may ask about all
-//! addresses, and only once.
+//! The sweep was a payout with an id, which the restored wallet repeats. It must not pay again, whatever state it has
+//! come from, and whichever nodes it has searched at. And as long as nothing fails, only one of its commands may ask
+//! about all addresses, and only once.
 
 use super::host::Process;
 use super::ledger::{CUSTOMER, IN_POOL, KEYS, Rules, TIME, own, pay};
