@@ -122,3 +122,20 @@ fn a_file_whose_first_part_is_final_stops_at_the_payment_of_a_copy() {
         assert!(matches!(result, Err(Error::PaidByCopy(_))), "{result:?}");
     });
 }
+
+/// The journal knew every spend, so the rule for old ids let the file pass.
+#[test]
+fn the_rest_of_a_copys_file_is_refused_where_its_rows_were_paid_from_other_coins() {
+    play_under(Rules::NoCoins, 0, async |world| {
+        let rows = wages([TIME / 10; 3]);
+        let (file, begun) = begin_elsewhere(world, rows.clone()).await;
+        upgrade(world).await;
+        let first = wallet_at(world, "first").await;
+        let mut paying = lists::progress(&first, Some(rows)).await.unwrap();
+        paying.adopt(begun).await.unwrap();
+        paying.pay_next(&options(false), &mut ()).await.map_err(|failure| failure.error).unwrap();
+        drop(paying);
+        assert!(lists::submit(&first, &file, false).await.unwrap_err().to_string().contains("outdated"));
+        assert_eq!(world.state().ledger.with_memo("row 11").count(), 1);
+    });
+}

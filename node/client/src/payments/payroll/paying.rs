@@ -19,6 +19,10 @@ pub(crate) struct Quote {
     pub(crate) transactions: usize,
 }
 
+fn outdated(from: Txid, why: &str) -> Error {
+    Error::Limit(format!("the file is outdated from {from} on ({why}); repeat the command that drafted it"))
+}
+
 impl Progress<'_> {
     /// Takes the prices, after reading them if they are old. The caller may put them back.
     pub(super) async fn take_prices(&mut self) -> Result<(Prices, Duration), Error> {
@@ -202,6 +206,26 @@ impl Progress<'_> {
         wallet.journal.claim_transaction(txid).await
     }
 
+    /// Fails if parts from here may pay the same rows as the rest of a file without id coins. A copy may have drafted
+    /// that, and then the two share no coin.
+    fn refuse_overtaken(&self, file: &[Transaction]) -> Result<(), Error> {
+        let txids = Vec::from_iter(file.iter().map(Transaction::txid));
+        let is_open = |(part, txid): &(&Transaction, &Txid)| !self.fees.contains_key(txid) && !has_id_coin(&part.body);
+        let rest = Vec::from_iter(file.iter().zip(&txids).filter(is_open));
+        let Some(&(_, next)) = rest.first() else { return Ok(()) };
+        // The first part is compared with these attempts when it enters their record.
+        if let Some(live) = self.live.last()
+            && txids.first() != Some(next)
+            && !self.live.contains(next)
+        {
+            return Err(Error::Unfinished { txid: *live, why: "has the id of this file".to_owned() });
+        }
+        match self.tally.overlap(&txids, rest.iter().map(|(part, _)| &part.body)) {
+            Some(other) => Err(outdated(*next, &format!("{other} may have paid its rows"))),
+            None => Ok(()),
+        }
+    }
+
     /// Takes note of a signed file, so that no other attempt can pay its rows beside it.
     pub(crate) async fn expect_file(&mut self, draft: &Draft) -> Result<(), Error> {
         let transactions = self.wallet().chain().sendable(draft).await?;
@@ -214,6 +238,7 @@ impl Progress<'_> {
                 Box::pin(self.read_chain()).await?;
             }
             self.ensure_may_go_on()?;
+            self.refuse_overtaken(transactions)?;
             self.files.save_draft(transactions).await?;
             self.expect(transactions.iter().skip(1).cloned().collect());
         }
@@ -236,10 +261,7 @@ impl Progress<'_> {
         let submission = Submission { is_first: !self.has_submitted, ..submission };
         let paid = match Box::pin(self.wallet().submit_one(transaction, submission, observer)).await {
             Err(error @ (Error::Rejected { .. } | Error::AlreadyPaid(_))) => {
-                return Err(Error::Limit(format!(
-                    "the file is outdated from {txid} on ({}); repeat the command that drafted it",
-                    error.without_assurance()
-                )));
+                return Err(outdated(txid, &error.without_assurance()));
             }
             result => result?,
         };

@@ -133,6 +133,27 @@ impl Tally {
         }
     }
 
+    /// Returns a payment outside of `file` to a payee whom the `rest` of that file pays more than its unpaid rows.
+    pub(super) fn overlap<'a>(&self, file: &[Txid], rest: impl Iterator<Item = &'a TransactionBody>) -> Option<Txid> {
+        let rows = self.rows().filter_map(|(row, txid)| Some((row.to, txid?)));
+        let strays = self.strays.iter().map(|stray| (*stray.output.lock.owner(), stray.txid));
+        let file = BTreeSet::from_iter(file);
+        let others: BTreeMap<Owner, Txid> = rows.chain(strays).filter(|(_, txid)| !file.contains(txid)).collect();
+        let mut unpaid = self.unpaid.clone();
+        for body in rest {
+            for output in without_change(body) {
+                let payee = output.lock.owner();
+                let equal = |at| (body.memo.clone(), *payee, output.amount, at);
+                match (unpaid.range(equal(0)..=equal(usize::MAX)).next().cloned(), others.get(payee)) {
+                    (Some(row), _) => _ = unpaid.remove(&row),
+                    (None, Some(other)) => return Some(*other),
+                    (None, None) => {}
+                }
+            }
+        }
+        None
+    }
+
     /// Returns the unpaid rows with their positions and ids, in the order in which they are to be paid.
     pub(super) fn named_unpaid(&self) -> impl Iterator<Item = (usize, &Row, String)> {
         let mut planned: BTreeMap<Owner, usize> = BTreeMap::new();
