@@ -198,3 +198,62 @@ fn a_copy_finds_an_earlier_payment_from_an_address_that_it_learns_of_later() {
     net.cli(&format!("--keystore backup {order}")).fails_with(&format!("not recorded here: {txid}"));
     assert_eq!(net.money(&payee), 501 * TIME);
 }
+
+/// Regression test: the cache hid the deposits that the new chain had below the cached height.
+#[test]
+fn the_cache_of_funded_addresses_ends_with_the_reset_of_a_testnet() {
+    let _permit = heavy();
+    let [before, after] = Net::twins();
+    let addresses = shop(&before, 200);
+    after.send(RICH, &addresses[20], "7");
+    after.await_empty_pool();
+    let height = |net: &Net| net.call("getblockcount", json!([])).as_u64().unwrap();
+    let deposited = height(&after);
+    until("a later block of the first chain", || height(&before) > deposited);
+    before.send(RICH, &addresses[150], "100");
+    assert_eq!(whole_time(&before, "--keystore shop balance"), 100);
+    let node = format!("--rpc {} --cookie {}", after.url(), after.cookie().display());
+    assert_eq!(whole_time(&before, &format!("{node} --keystore shop balance")), 7);
+}
+
+#[test]
+fn a_gateway_that_knows_only_the_methods_of_0_5_0_stops_only_a_history_that_may_have_stake() {
+    let net = Net::new();
+    let addresses = shop(&net, 200);
+    net.send(RICH, &addresses[200], "6000");
+    let node = net.port.address();
+    for status in [401, 403, 404, 422, 500] {
+        let gateway = serve(move |stream, head, request| {
+            if ["getactivity", "getslashedstake"].iter().any(|new| request.to_string().contains(new)) {
+                return respond(stream, status, &json!("not allowed"));
+            }
+            respond(stream, 200, &forward(node, head, &request)?)
+        });
+        let cli = |line: &str| net.cli(&format!("--rpc {gateway} --keystore shop {line}"));
+        // Only a sum of the size of a bond can have been slashed.
+        cli(&format!("history --csv {}", net.address(ANN))).ok();
+        cli("history --csv").fails_with("does not list slashed stake");
+        for line in ["balance", "bond 1000 --validator-key net/node-1/validator.key"] {
+            cli(line).ok();
+        }
+    }
+}
+
+#[test]
+fn a_watcher_completes_the_search_of_0_5_0() {
+    let _permit = heavy();
+    let net = Net::new();
+    let paid = net.send(RICH, &shop(&net, 1)[0], "1");
+    net.cli("--keystore restored wallet import --network devnet --phrase-file words").ok();
+    let older = liar(&net, |call, honest| {
+        let mut answer = honest();
+        if call["method"] == "sumbalances" {
+            answer["result"]["known_from"] = json!(2);
+        }
+        answer
+    });
+    net.cli(&format!("--keystore restored --rpc {older} balance")).ok();
+    let mut watcher = Process::start(&mut net.command("--keystore restored watch --progress p --from 1 --exec true"));
+    assert_eq!(watcher.line(), Some(format!("{paid} reported")));
+    assert!(std::fs::read_to_string(state_file(&net, "restored", "used")).unwrap().ends_with("searched 10000;"));
+}
