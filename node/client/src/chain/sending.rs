@@ -74,9 +74,12 @@ struct Unsettled {
 
 /// Returns whether a final transaction has spent a coin of each attempt, so that none can win.
 pub(crate) fn defeats(winner: &TransactionBody, attempts: &[Transaction]) -> bool {
-    let shares_coin =
-        |body: &TransactionBody| body.outpoints().any(|coin| winner.outpoints().any(|spent| spent == coin));
-    attempts.iter().all(|attempt| attempt.body != *winner && shares_coin(&attempt.body))
+    attempts.iter().all(|attempt| attempt.body != *winner && shares_coin(&attempt.body, winner))
+}
+
+/// Returns whether two transactions spend the same coin, so that at most one becomes final.
+pub(crate) fn shares_coin(first: &TransactionBody, second: &TransactionBody) -> bool {
+    first.outpoints().any(|coin| second.outpoints().any(|other| other == coin))
 }
 
 /// Returns whether a transaction is one that [`Wallet::cancel`](crate::Wallet::cancel) makes.

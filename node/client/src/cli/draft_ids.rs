@@ -8,7 +8,7 @@ use crate::chain::ids::{PUBLICATION_MEMO, pays_nobody};
 use crate::chain::sending::is_cancellation;
 use crate::keys::{Draft, IdKey, format_time, id_coins};
 use crate::payments::order::without_change;
-use crate::payments::payroll::Row;
+use crate::payments::payroll::{Row, row_id};
 use crate::text::printable;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,8 +43,9 @@ fn shown(id: &str) -> String {
 }
 
 impl DraftIds {
-    /// Fails if the file names other ids than it spends. A validator has no `key`, and signs for no id.
-    pub(super) fn of(draft: &Draft, key: Option<IdKey>) -> Result<Self, Error> {
+    /// Fails if the file names other ids than it spends. `key` comes with the wallet's first address; a validator has
+    /// none, and signs for no id.
+    pub(super) fn of(draft: &Draft, key: Option<(IdKey, Owner)>) -> Result<Self, Error> {
         let transactions = draft.transactions();
         let count: usize = transactions.iter().map(|one| id_coins(&one.body).count()).sum();
         let all = |is_kind: &dyn Fn(&Transaction) -> bool| transactions.iter().all(is_kind);
@@ -62,11 +63,11 @@ impl DraftIds {
             return Ok(Self { line, details: claim.collect(), value: value(&[]) });
         }
         // A member with version 0.7.0 drops the names.
-        let Some(key) = key.filter(|_| !draft.remarks.coins.is_empty()) else {
+        let Some((key, home)) = key.filter(|_| !draft.remarks.coins.is_empty()) else {
             let line = format!("{verb} {count} id(s) that CANNOT BE CHECKED here");
             return Ok(Self { line, details: Vec::new(), value: value(&[]) });
         };
-        if !transactions.iter().enumerate().all(|(at, one)| key.explains(&one.body, names(draft, at))) {
+        if !transactions.iter().enumerate().all(|(at, one)| key.explains(home, &one.body, names(draft, at))) {
             return Err(Error::input(
                 "the file spends the coins of other ids than it names, so it was altered, or drafted with another key of \
                  ids; nothing was signed",
@@ -85,23 +86,32 @@ impl DraftIds {
     }
 }
 
-/// Fails unless each payment of a draft is one of the `rows`, and none is used twice. Returns their number.
+/// Fails unless each payment of a draft is one of the `rows`, with a coin that is that row's. Returns their number.
 pub(super) fn compare(draft: &Draft, rows: &[Row], own: &BTreeSet<Owner>) -> Result<usize, Error> {
     let mut left = BTreeMap::new();
+    let mut counts: BTreeMap<Owner, usize> = BTreeMap::new();
     for row in rows {
+        *counts.entry(row.to).or_default() += 1;
         *left.entry((row.id.as_deref(), row.memo.as_bytes(), row.to, row.amount)).or_insert(0_usize) += 1;
     }
     let has_ids = rows.iter().any(|row| row.id.is_some());
+    // With a higher number than the list has, or with no coin, a row that was paid before would be paid again.
+    let is_numbered = draft.remarks.coins.iter().flatten().any(|name| id_in(name) != name);
+    let has_number = |name: &str, payee: Owner| {
+        let number = name.rsplit('\n').next().and_then(|number| number.parse().ok());
+        number.is_some_and(|number| Some(&number) < counts.get(&payee) && name == row_id(id_in(name), payee, number))
+    };
     let mut count = 0;
     for (at, transaction) in draft.transactions().iter().enumerate() {
         let body = &transaction.body;
         // Any signer may be named in a forged file, so only the signer's own addresses get change.
         let is_own = body.outputs.last().is_some_and(|last| own.contains(last.lock.owner()));
         for (position, output) in if is_own { without_change(body) } else { &body.outputs }.iter().enumerate() {
-            let id = names(draft, at).get(position).map(String::as_str).filter(|_| has_ids);
-            let owner = *output.lock.owner();
+            let name = names(draft, at).get(position).map(String::as_str);
+            let (id, owner) = (name.filter(|_| has_ids), *output.lock.owner());
+            let has_coin = !is_numbered || name.is_some_and(|name| has_number(name, owner));
             let row = left.get_mut(&(id, &body.memo[..], owner, output.amount)).filter(|left| **left > 0);
-            let Some(left) = row.filter(|_| output.lock == Lock::Address(owner)) else {
+            let Some(left) = row.filter(|_| has_coin && output.lock == Lock::Address(owner)) else {
                 return Err(Error::input(format!(
                     "the file pays {} TIME to {}, and the list has no such row, or fewer, or another memo or id for it; \
                      nothing was signed",

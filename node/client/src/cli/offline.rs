@@ -94,11 +94,18 @@ impl SignArgs {
                 let own: Vec<Owner> = draft.transactions().iter().flat_map(|one| payers(&one.body)).collect();
                 // The wallet of an exported phrase may have a signer too.
                 let exported = source.keystore.as_ref().and_then(|_| source.read().ok()).and_then(|file| match file {
-                    WalletFile::WatchOnly(file) => file.id_key(),
+                    WalletFile::WatchOnly(file) => file.id_key().zip(file.keys.first().map(Owner::from)),
                     WalletFile::Keystore(_) => None,
                 });
-                let id_key = exported.filter(|_| group.is_none()).unwrap_or(IdKey::PUBLIC);
-                self.approve(&draft, kind, &own, Some(id_key), output)?;
+                let id_key = match &group {
+                    Some(group) => Some((IdKey::PUBLIC, Owner::from(&group.key()))),
+                    // A device's wallet has one key.
+                    None => exported.or(own
+                        .first()
+                        .filter(|home| own.iter().all(|it| it == *home))
+                        .map(|home| (IdKey::PUBLIC, *home))),
+                };
+                self.approve(&draft, kind, &own, id_key, output)?;
                 signer.sign_for_payers(&mut draft).await?;
             }
             (None, None, Some(group)) => {
@@ -109,7 +116,8 @@ impl SignArgs {
                 if keys.is_empty() {
                     return Err(Error::input("this wallet is no member of the group; choose another --keystore"));
                 }
-                self.approve(&draft, kind, &[Owner::from(&group.key())], Some(IdKey::PUBLIC), output)?;
+                let home = Owner::from(&group.key());
+                self.approve(&draft, kind, &[home], Some((IdKey::PUBLIC, home)), output)?;
                 draft.sign(&keys);
             }
             (None, ..) => {
@@ -121,7 +129,7 @@ impl SignArgs {
                     ));
                 }
                 let own = if self.validator_key.is_some() { Vec::new() } else { owners_of(&keys) };
-                let id_key = keys.first().map(IdKey::of).filter(|_| self.validator_key.is_none());
+                let id_key = keys.first().map(IdKey::of).zip(own.first().copied());
                 self.approve(&draft, kind, &own, id_key, output)?;
                 draft.sign(&keys);
             }
@@ -140,7 +148,7 @@ impl SignArgs {
         draft: &Draft,
         kind: Option<NetworkKind>,
         own: &[Owner],
-        id_key: Option<IdKey>,
+        id_key: Option<(IdKey, Owner)>,
         output: Output,
     ) -> Result<(), Error> {
         let own = own.iter().copied().collect();

@@ -119,18 +119,18 @@ async fn submit_parts(
 ) -> Result<(), Error> {
     let id = progress.tally.id.clone();
     let transactions = draft.transactions();
-    let has_rows = progress.tally.rows().len() > 0;
     let is_payment = transactions.iter().all(|transaction| pays_order(&transaction.body));
+    let has_rows = is_payment && progress.tally.rows().len() > 0 && progress.has_rows_of(transactions);
     let mut observer = PartObserver::new(output);
     observer.printer.id = Some(id.clone());
     observer.is_only = match transactions {
-        [only] => is_payment && without_change(&only.body).len() == progress.tally.rows().len(),
+        [only] => has_rows && without_change(&only.body).len() == progress.tally.rows().len(),
         _ => false,
     };
     if wait.is_zero() && !observer.is_only {
         return Err(Error::input("--wait 0 does not fit this list, since each of its transactions waits for the last"));
     }
-    if !(has_rows && is_payment && progress.tally.unpaid_count() == 0) {
+    if !(has_rows && progress.tally.unpaid_count() == 0) {
         progress.expect_file(draft).await?;
     }
     let mut submission = Submission { draft, id: Some(&id), is_list: true, is_first: true, again, wait };
@@ -138,7 +138,7 @@ async fn submit_parts(
         progress.fees.len() + transactions.iter().filter(|one| !progress.fees.contains_key(&one.txid())).count();
     for transaction in transactions {
         // Another file may have paid the rest.
-        if has_rows && is_payment && progress.tally.unpaid_count() == 0 {
+        if has_rows && progress.tally.unpaid_count() == 0 {
             break;
         }
         match progress.submit(transaction, submission, &mut observer).await? {
@@ -149,7 +149,7 @@ async fn submit_parts(
         observer.announce(progress.fees.len(), count);
     }
     progress.wallet().journal.flush().await;
-    if !is_payment || !has_rows {
+    if !has_rows {
         // The usual results would pass for an answer about the whole list.
         let txids = Vec::from_iter(transactions.iter().map(|transaction| transaction.txid().to_string()));
         let next = match is_payment {

@@ -29,7 +29,7 @@ pub(super) async fn cancel(
 /// Prints the unpaid rows of a stopped list. Returns the error that keeps a script from booking the whole list as unpaid.
 fn write_out(progress: &Progress<'_>, output: Output) -> Error {
     let chain = progress.wallet().chain();
-    let row = |row: &Row| json!({"address": chain.address(&row.to), "amount": row.amount, "memo": row.memo});
+    let row = |row: &Row| json!({"line": row.line, "id": row.id, "address": chain.address(&row.to), "amount": row.amount, "memo": row.memo});
     let rows = || progress.tally.unpaid().map(|(_, row)| row);
     let unpaid: Vec<_> = rows().map(row).collect();
     let (rest, all) = (unpaid.len(), progress.tally.rows().len());

@@ -37,12 +37,9 @@ impl IdKey {
         OutPoint::id(hash.finalize().first_chunk().copied().unwrap_or_default(), &home)
     }
 
-    /// Returns whether the id coins of a transaction are exactly those of these ids.
-    pub(crate) fn explains(&self, body: &TransactionBody, ids: &[String]) -> bool {
-        let is_named = |(coin, id): (OutPoint, &String)| {
-            coin.id_output().is_some_and(|output| self.coin(*output.lock.owner(), id) == coin)
-        };
-        id_coins(body).count() == ids.len() && id_coins(body).zip(ids).all(is_named)
+    /// Returns whether the id coins of a transaction are exactly those that the wallet at `home` has for these ids.
+    pub(crate) fn explains(&self, home: Owner, body: &TransactionBody, ids: &[String]) -> bool {
+        id_coins(body).eq(ids.iter().map(|id| self.coin(home, id)))
     }
 }
 

@@ -2,6 +2,8 @@
 
 use crate::shop::lists::{PAY, failing_after, row, times_paid, with_list, write_list};
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, owner};
+use crate::shop::proxy::{hoarder, liar};
+use serde_json::{Value, json};
 use timecoin_client::{Error, List, Order, Row};
 use timecoin_harness::{Ran, block_on};
 use timecoin_protocol::amount::Amount;
@@ -123,4 +125,55 @@ fn a_program_pays_a_list_and_gets_the_txid_of_each_row() {
         assert!(matches!(wallet.pay(&single).await, Err(Error::IdInUse(_))));
     });
     assert_eq!(net.money(&net.address(SHOP)), 3 * TIME);
+}
+
+/// Regression test: the corrected part took other money, so both payees were paid.
+#[test]
+fn a_row_that_is_corrected_while_its_part_is_under_way_is_paid_once() {
+    let net = with_list(0);
+    let pay = |payee: Option<u16>, options: &str| {
+        let second = payee.map(|payee| format!("{},10,b\n", net.address(payee))).unwrap_or_default();
+        std::fs::write(net.path("two.csv"), format!("{},1,a\n{second}", net.address(SHOP))).unwrap();
+        net.cli(&format!("send-many two.csv --memo-column 3 --id two --yes {options}"))
+    };
+    let first = pay(None, "").first_line();
+    let (hoarding, kept) = hoarder(&net);
+    pay(Some(100), &format!("--wait 1 --rpc {hoarding}")).fails_with("may still become final");
+    net.send(RICH, &net.cli("address").first_line(), "50");
+    // A node that holds the part no longer offers its money.
+    let holding = liar(&net, move |_, honest| {
+        let mut answer = honest();
+        if let Some(Value::Array(outputs)) = answer.pointer_mut("/result/outputs") {
+            outputs.retain(|output| !output.to_string().contains(&first));
+        }
+        answer
+    });
+    assert_ne!(pay(Some(101), &format!("--rpc {holding}")).code, 0);
+    let _already_known = block_on(net.client(&net.url()).call("sendrawtransaction", json!([kept.lock().unwrap()[0]])));
+    net.await_empty_pool();
+    assert_eq!([100, 101].map(|payee| net.money(&net.address(payee))), [10 * TIME, 0]);
+    pay(Some(101), "").fails_with("a row is missing");
+}
+
+/// Regression test: their ids stayed open, and the receipts of paid ones were not found.
+#[test]
+fn named_rows_are_closed_with_their_list_and_keep_their_receipts() {
+    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    net.send(RICH, &net.create_wallet(), "500");
+    let pay = |id: &str, numbers: &[u64], options: &str| {
+        write_invoices(&net, numbers);
+        net.cli(&format!("send-many invoices.csv --yes --memo-column 3 --id-column 3 --id {id} {options}"))
+    };
+    pay("none", &[1, 2], &format!("--wait 1 --rpc {}", failing_after(&net, 0))).fails_with("may still");
+    assert!(net.cli("cancel --id none").first_line().starts_with("cancelled"));
+    pay("other", &[2], "").fails_with("was cancelled");
+
+    pay("half", &[3, 4], &format!("--wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still");
+    let stopped = net.cli("--json cancel --id half").json();
+    assert_eq!((&stopped["unpaid"][0]["id"], &stopped["unpaid"][0]["line"]), (&json!("INV-4"), &json!(3)));
+    let (_late, _port, pruned) = net.join_late();
+    assert!(net.cli(&format!("status --id INV-3 {pruned}")).first_line().starts_with("paid: 3 TIME"));
+    assert!(net.cli(&format!("status --id INV-4 {pruned}")).out.starts_with("cancelled"));
+    pay("next", &[3, 5], &pruned).ok();
+    assert_eq!(net.money(&net.address(SHOP)), 8 * TIME);
 }

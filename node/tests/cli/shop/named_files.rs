@@ -6,7 +6,7 @@ use crate::shop::net::{Net, RICH, SHOP, TIME, by, key};
 use crate::shop::offline::{cold_wallet, hot};
 use serde_json::{Value, json};
 
-fn edit(net: &Net, file: &str, change: impl FnOnce(&mut Value)) {
+pub fn edit(net: &Net, file: &str, change: impl FnOnce(&mut Value)) {
     let mut value: Value = serde_json::from_slice(&std::fs::read(net.path(file)).unwrap()).unwrap();
     change(&mut value);
     std::fs::write(net.path(file), value.to_string()).unwrap();
@@ -104,4 +104,36 @@ fn a_watch_only_file_without_the_key_of_its_ids_refuses_them_until_it_is_made_ag
     device(&format!("{line} --unsigned file")).ok();
     // The secret key has other tags than the device, and so would pay the id again.
     net.cli(&format!("{} sign file --yes", by(RICH))).fails_with("another key of ids");
+}
+
+/// Regression test: `submit` said `final` of a file that it had not sent.
+#[test]
+fn a_file_with_a_further_row_is_sent_by_the_copy_that_has_paid_the_others() {
+    let net = Net::new();
+    found(&net, 2, MEMBERS);
+    for (member, rows) in [("", 2), ("--state-dir ben", 3)] {
+        write_list(&net, 0..rows);
+        team(&net, &format!("{PAY} {member} --unsigned {rows}.json")).ok();
+        complete(&net, &format!("{rows}.json")).ok();
+    }
+    assert_eq!(times_paid(&net, 3), [1; 3]);
+}
+
+/// Regression test: the signer was told that the file paid its list, and its id.
+#[test]
+fn a_signer_refuses_coins_with_which_a_row_or_an_id_would_be_paid_again() {
+    let net = Net::new();
+    found(&net, 2, MEMBERS);
+    write_list(&net, 0..2);
+    team(&net, &format!("{PAY} --unsigned first.json")).ok();
+    complete(&net, "first.json").ok();
+    write_list(&net, (0..2).chain(0..2));
+    team(&net, &format!("{PAY} --unsigned second.json")).ok();
+    write_list(&net, 0..2);
+    net.cli(&format!("{} sign second.json --yes --list wages.csv", by(MEMBERS[0]))).fails_with("nothing was signed");
+
+    let cold = cold_wallet(&net);
+    edit(&net, "public", |file| file["keys"].as_array_mut().unwrap().swap(0, 1));
+    hot(&net, &format!("send {} 5 --id x --unsigned other-home.json", net.address(SHOP))).ok();
+    cold("sign other-home.json --yes").fails_with("other ids than it names");
 }

@@ -3,6 +3,7 @@
 use crate::remedies::site::command_in;
 use crate::shop::copies::{BACK_UP, RESTORE, shell};
 use crate::shop::lists::{PAY, failing_after, times_paid, write_list};
+use crate::shop::named_files::edit;
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::offline::{cold_wallet, hot};
 use crate::shop::proxy::{hoarder, liar};
@@ -248,4 +249,37 @@ fn a_forgotten_payment_keeps_its_id_from_being_cancelled_until_its_coins_are_spe
     ann(&format!("send {shop} 5 --id late --paid-by {}", txid.as_str().unwrap())).ok();
     assert!(ann("cancel --id never").first_line().starts_with("cancelled"));
     assert_eq!(net.money(&shop), 5 * TIME);
+}
+
+/// Regression test: last month's payment was recorded as this month's.
+#[test]
+fn no_id_adopts_a_payment_that_has_the_coin_of_another() {
+    let mut net = backed_up();
+    net.adopt_ids();
+    let rent = |month: &str| format!("send {} 5 --id {month}", net.address(SHOP));
+    let january = net.cli(&format!("--state-dir copy {}", rent("january"))).first_line();
+    net.cli(&format!("{} --paid-by {january}", rent("february"))).fails_with("under its own id");
+    assert_ne!(net.cli(&format!("{} --again", rent("february"))).first_line(), january);
+}
+
+/// Regression test: without the key of its ids, the wallet skipped the check, and paid.
+#[test]
+fn a_file_of_0_7_0_does_not_pay_an_id_that_was_cancelled_since() {
+    let mut net = Net::without_ids();
+    let (own, shop) = (net.create_wallet(), net.address(SHOP));
+    net.send(RICH, &own, "100");
+    net.cli("wallet export public").ok();
+    hot(&net, &format!("send {shop} 4 --id x --unsigned file")).ok();
+    net.cli("sign file --yes").ok();
+    for (file, field) in [("public", "id_key"), ("file", "id")] {
+        edit(&net, file, |file| drop(file.as_object_mut().unwrap().remove(field).unwrap()));
+    }
+    net.adopt_ids();
+    // The cancellation prefers this coin, so that the file stays valid.
+    net.send(RICH, &own, "1");
+    let txid = net.cli("cancel --id x --force --json").json()["by"].as_str().unwrap().to_owned();
+    hot(&net, "submit file --again").fails_with("wallet export FILE");
+    net.cli("wallet export public").ok();
+    hot(&net, "submit file --again").fails_with(&format!("was cancelled by {txid}"));
+    assert_eq!(net.money(&shop), 0);
 }

@@ -117,6 +117,9 @@ fn blocks_13_a_group_and_its_half_signed_list_continue() {
 
     cli("--keystore cat.json sign list.json --yes");
     cli("--keystore team.json submit list.json");
+    // With its file of rows, version 0.7.0 would miss the later parts, and pay them again.
+    let old_rows = run(timecoin_harness::command("find").args([".", "-name", "rows.json"]).current_dir(&home));
+    assert_eq!(old_rows.ok().out, "");
     let spendable = cli("--json --keystore team.json balance").json()["spendable"].as_u64().unwrap();
     assert_eq!(spendable, 99_499_987_498 - 300_000_000 - 3_014_727);
     let again = cli("--keystore team.json send-many list.csv --id payroll --yes --unsigned again.json");

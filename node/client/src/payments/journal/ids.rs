@@ -75,11 +75,7 @@ impl Journal {
         let Some(proven) = paid.proven else { return Ok(()) };
         let host = self.host();
         if !paid.body.memo.is_empty() {
-            let file = self.done(memo_name(&paid.body.memo));
-            let ids = host.read(file.clone()).await?.unwrap_or_default();
-            if !ids.lines().any(|known| known == id) {
-                host.write(file, format!("{ids}{id}\n")).await?;
-            }
+            host.write(self.done(memo_name(&paid.body.memo)).join(digest(&id)), id.to_owned()).await?;
         }
         let body = hex::encode(encode(&paid.body));
         let text = json!(PaidId { id: id.to_owned(), key: key.to_owned(), body, proof: proven.into() }).to_string();
@@ -210,8 +206,9 @@ impl Open<'_> {
     pub(crate) async fn ids_with_memo(&self, memo: &[u8]) -> Result<Vec<String>, Error> {
         let mut ids = Vec::new();
         for (directory, _) in &self.directories {
-            let text = self.journal.host().read(directory.join("done").join(memo_name(memo))).await?;
-            ids.extend(text.unwrap_or_default().lines().map(str::to_owned));
+            for file in self.files_in(directory.join("done").join(memo_name(memo))).await? {
+                ids.extend(self.journal.host().read(file).await?);
+            }
         }
         Ok(ids)
     }

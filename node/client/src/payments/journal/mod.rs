@@ -10,7 +10,7 @@
 //! | `done/id-HASH.parts/TXID` | the same, for each transaction of a list |
 //! | `done/id-HASH.forgotten/TXID` | an attempt without the id's coin that was forgotten |
 //! | `done/id-HASH.tried` | empty. A command has tried the id, and may have signed nothing |
-//! | `done/memo-HASH` | the ids that have paid with a memo, one in each line |
+//! | `done/memo-HASH/` | a file for each id that has paid with a memo |
 //! | `done/named-rows/OWNER` | the first address of a wallet that has paid rows with ids of their own |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
 //! | `done/TOPIC.refunds/TXID-UNITS` | empty, for each refund of a payment |
@@ -28,7 +28,7 @@ mod record;
 mod succession;
 
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use ids::{BORROWED, READS_AT_ONCE};
+pub(crate) use ids::{BORROWED, IdPayment, READS_AT_ONCE};
 pub(crate) use record::Record;
 pub(crate) use record::Stage;
 #[cfg(not(target_family = "wasm"))]

@@ -28,7 +28,7 @@ impl Wallet {
             return Ok((IdUse::Final(Arc::new(paid)), false));
         }
         let coins = if self.regime().await?.has_coins() { self.id_coins(&[id.to_owned()])? } else { Vec::new() };
-        let used = if coins.is_empty() { None } else { self.chain.id_uses(&coins).await?.pop() };
+        let used = if coins.is_empty() { None } else { self.id_uses(&coins).await?.pop() };
         Ok(match (used, coins.first(), record.and_then(|record| record.live().last())) {
             (Some(IdUse::Final(paid)), Some(coin), _) => {
                 (IdUse::Final(Arc::new(row_of(&paid, *coin))), begins_list(&paid.body, *coin))

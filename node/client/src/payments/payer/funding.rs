@@ -7,9 +7,7 @@ use super::wallet::Wallet;
 use crate::chain::balance_cache::{FEW_ADDRESSES, Recheck};
 use crate::chain::history::payers;
 use crate::codec::digest;
-use crate::keys::{
-    BuildError, Coin, Selection, SelectionError, check_fee, choose_all, fee_limit, has_id_coin, inputs, unsigned,
-};
+use crate::keys::{BuildError, Coin, Selection, SelectionError, check_fee, choose_all, fee_limit, inputs, unsigned};
 use crate::payments::journal::{Known, Open, Record, Stage};
 use crate::payments::order::Kind;
 use crate::rpc::Survey;
@@ -166,9 +164,9 @@ impl Wallet {
     ) -> Result<ControlFlow<Step, Option<Transaction>>, Error> {
         let anchor = anchor(resumed);
         let live = resumed.map_or(&[][..], Record::live);
-        // Attempts with id coins conflict anyway. Unless a node holds one, their first coin is probably spent.
-        let may_leave_anchor =
-            !run.ids.is_empty() && !run.is_contested && live.iter().all(|attempt| has_id_coin(&attempt.body));
+        // Attempts that share an id coin conflict anyway. Unless a node holds one, their first coin is probably spent.
+        let has_id = |attempt: &Transaction| attempt.body.outpoints().any(|coin| run.ids.contains(coin));
+        let may_leave_anchor = !run.ids.is_empty() && !run.is_contested && live.iter().all(has_id);
         let is_usable = |coin: &&Coin| !may_leave_anchor || !run.unusable.contains(&coin.outpoint);
         let first = offer.coins.iter().filter(is_usable).find(|coin| Some(coin.outpoint) == anchor).copied();
         if let Some(last) = live.last().filter(|_| anchor.is_some() && first.is_none() && !may_leave_anchor) {

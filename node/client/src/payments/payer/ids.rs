@@ -19,12 +19,13 @@ use crate::chain::ids::IdUse;
 use crate::chain::sending::{defeats, is_cancellation};
 use crate::keys::{IdKey, PUBLISHED, has_id_coin, id_coins};
 use crate::networks::RELAUNCH_SEPARATOR;
-use crate::payments::journal::{Open, Record};
+use crate::payments::journal::{IdPayment, Open, Record};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid, Remedy};
+use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, TransactionBody};
 
@@ -88,6 +89,22 @@ impl Wallet {
         let key = self.keys.id_key.ok_or_else(lack)?;
         let home = self.home();
         Ok(names.iter().map(|name| key.coin(home, name)).collect())
+    }
+
+    /// Returns the state of each coin. The journal has the receipts of its lists' rows, which nodes prune.
+    pub(crate) async fn id_uses(&self, coins: &[OutPoint]) -> Result<Vec<IdUse>, Error> {
+        let mut uses = self.chain.id_uses(coins).await?;
+        if cfg!(not(target_family = "wasm")) && uses.iter().any(|used| matches!(used, IdUse::Unknown(_))) {
+            let mut states = BTreeMap::from_iter(coins.iter().zip(&mut uses));
+            let recall = |done: IdPayment, _| {
+                let paid = Arc::new(done.paid);
+                for coin in id_coins(&paid.body).filter(|_| !done.is_foreign) {
+                    states.get_mut(&coin).into_iter().for_each(|state| **state = IdUse::Final(Arc::clone(&paid)));
+                }
+            };
+            self.journal.peek().await?.for_each_payment(recall).await?;
+        }
+        Ok(uses)
     }
 
     /// Returns whether the network continues an earlier one, on which ids may have been paid.
@@ -158,7 +175,7 @@ impl Wallet {
         }
         run.ids = self.id_coins(order.names())?;
         run.is_contested = false;
-        let uses = if is_read { Vec::new() } else { self.chain.id_uses(&run.ids).await? };
+        let uses = if is_read { Vec::new() } else { self.id_uses(&run.ids).await? };
         for (coin, used) in run.ids.iter().zip(uses) {
             let is_own = |txid| resumed.as_ref().is_some_and(|record| record.has(txid));
             let height = match used {

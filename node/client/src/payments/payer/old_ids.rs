@@ -16,7 +16,7 @@ use crate::chain::ids::{PUBLICATION_MEMO, pays_nobody};
 use crate::chain::sending::is_cancellation;
 use crate::chain::used_addresses::shown_from;
 use crate::error::missing;
-use crate::keys::{GAP, format_time, unsigned};
+use crate::keys::{GAP, format_time, has_id_coin, unsigned};
 use crate::payments::journal::{Author, Open, Record};
 use crate::payments::order::without_change;
 use crate::rpc::Presence;
@@ -203,6 +203,9 @@ impl Wallet {
         let (body, proven) = self.chain.client().at_any_node(|| self.chain.prove(txid)).await?;
         if !self.is_own(&body) {
             return Err(refusal("this wallet did not make it"));
+        }
+        if has_id_coin(&body) {
+            return Err(refusal("the network has it under its own id, so leave it to --again"));
         }
         if matches!(self.journal.peek().await?.author(txid).await?, Author::Journal) {
             return Err(refusal("the state directory has it under another order"));

@@ -5,7 +5,7 @@ use super::funding::{is_anchor_busy, reserved};
 use super::stake::naming_attempt;
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
-use crate::chain::sending::is_cancellation;
+use crate::chain::sending::{is_cancellation, shares_coin};
 use crate::keys::format_time;
 use crate::payments::journal::{Open, Record, Stage};
 use crate::payments::order::{Kind, closing_key};
@@ -116,6 +116,11 @@ impl Wallet {
             record.latest().is_some_and(|last| is_cancellation(&last.body) || run.is_draft && order.kind == Kind::Part);
         if attempt.is_none() && is_other && !record.latest().is_some_and(|last| order.fits(&last.body)) {
             return Err(unfinished(&record, "has the same id"));
+        }
+        // The attempts of a list that was corrected twice may differ in their rows and in their money.
+        let is_beside = |new: &Transaction| record.live().iter().any(|old| !shares_coin(&old.body, &new.body));
+        if order.id.is_some() && order.part.is_some() && attempt.as_ref().is_some_and(is_beside) {
+            return Err(unfinished(&record, "is one of the tries for rows that the list had before"));
         }
         let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));
         if attempt.is_none() && (order.fee_rate.is_some() || order.max_fee.is_some()) {

@@ -7,7 +7,7 @@ use crate::chain::ids::IdUse;
 use crate::chain::sending::{Settled, is_cancellation, rejected};
 use crate::keys::{Draft, has_id_coin, shares_id, unsigned};
 use crate::payments::journal::{Author, Open, Record, Stage};
-use crate::payments::order::{Kind, without_change};
+use crate::payments::order::{Kind, list_id, without_change};
 use crate::{Chain, Error, Order, Paid, Remedy};
 use std::time::Duration;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
@@ -124,7 +124,7 @@ impl Wallet {
         let id = draft.remarks.id.as_deref().filter(|id| crate::payments::order::is_id(id))?;
         let is_for_id = |(at, transaction): (usize, &Transaction)| {
             let names = draft.remarks.coins.get(at).map_or(&[][..], Vec::as_slice);
-            let is_named = self.keys.id_key.is_some_and(|key| key.explains(&transaction.body, names));
+            let is_named = self.keys.id_key.is_some_and(|key| key.explains(self.home(), &transaction.body, names));
             let is_proven = is_named && (draft.remarks.is_list || names == [id]);
             self.is_own(&transaction.body) && (is_proven || !has_id_coin(&transaction.body))
         };
@@ -164,10 +164,20 @@ impl Wallet {
         submission: Submission<'_>,
         observer: &mut impl Observer,
     ) -> Result<Paid, Error> {
-        if let Some(id) = submission.id {
-            Box::pin(self.refuse_used_id(id, transaction)).await?;
-        }
         let txid = transaction.txid();
+        // A file of version 0.7.0 names no id, but its record does.
+        let recorded =
+            self.journal.peek().await?.records.iter().find(|it| it.has(txid)).and_then(|it| it.facts.id.clone());
+        if let Some(id) = submission.id.or(recorded.as_deref()) {
+            if let Err(refusal) = Box::pin(self.refuse_used_id(id, transaction)).await {
+                // The file may have been submitted before, and its id published since.
+                self.chain.winner(std::slice::from_ref(transaction)).await.ok_or(refusal)?;
+            }
+            // The rule for old ids needs the search for addresses with which an order starts.
+            if submission.is_first {
+                Box::pin(self.start(&Order::many([]).with_id(list_id(id)))).await?;
+            }
+        }
         let is_own = |record: &Record| record.is_idle() && record.has(txid);
         let mut open = self.journal.lock().await?;
         let needs_check = |record: &Record| match record.facts.stage {
@@ -228,18 +238,16 @@ impl Wallet {
     /// Fails if a transaction from before rule set 5 is for an id whose coin has been spent since. The validators would
     /// not stop it, and the rule for old ids overlooks cancellations and publications.
     async fn refuse_used_id(&self, id: &str, transaction: &Transaction) -> Result<(), Error> {
-        if has_id_coin(&transaction.body) || self.keys.id_key.is_none() || !self.regime().await?.has_coins() {
+        if has_id_coin(&transaction.body) || !self.regime().await?.has_coins() {
             return Ok(());
         }
-        let refusal = match self.chain.id_uses(&self.id_coins(&[id.to_owned()])?).await?.pop() {
+        Err(match self.chain.id_uses(&self.id_coins(&[id.to_owned()])?).await?.pop() {
             None | Some(IdUse::Unspent) => return Ok(()),
             Some(IdUse::Pending(txid)) => Error::Unfinished { txid, why: "has the id of this file".to_owned() },
             Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => Error::Cancelled(paid.txid),
             Some(IdUse::Final(paid)) => Error::AlreadyPaid(paid.txid),
             Some(IdUse::Unknown(height)) => Error::IdUsed { what: format!("the id {id:?}"), height },
-        };
-        // The file may have been submitted before, and its id published since.
-        self.chain.winner(std::slice::from_ref(transaction)).await.map(drop).ok_or(refusal)
+        })
     }
 
     /// Returns the record that a transaction from another copy of the wallet is to enter, if it needs one. Fails if its

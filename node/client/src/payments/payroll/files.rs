@@ -173,8 +173,16 @@ impl<'a> ListFiles<'a> {
         self.has(&[LIST, OLD_ROWS]).await
     }
 
+    /// Returns the saved rows. A writer takes them over from a version up to 0.7.0, which would miss its parts.
     pub(super) async fn saved(&self) -> Result<Option<Saved>, Error> {
-        read_saved(self.host(), &self.directory).await
+        let saved = read_saved(self.host(), &self.directory).await?;
+        if let Some(saved) = &saved
+            && self.lock.is_some()
+            && self.has(&[OLD_ROWS]).await?
+        {
+            self.save(saved).await?;
+        }
+        Ok(saved)
     }
 
     pub(super) async fn save(&self, saved: &Saved) -> Result<(), Error> {

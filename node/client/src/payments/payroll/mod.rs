@@ -37,7 +37,7 @@ mod tally;
 pub(crate) use files::{Access, ListFiles, inherit_lists};
 pub(crate) use paying::Quote;
 pub(crate) use progress::Progress;
-pub(crate) use tally::{Tally, sum};
+pub(crate) use tally::{Tally, row_id, sum};
 
 use crate::{Error, Observer, Order, Wallet};
 use serde::{Deserialize, Serialize};

@@ -1,9 +1,11 @@
 //! Decides whether the rest of a list may be paid, and pays, drafts or submits it.
 
 use super::{Progress, sum};
-use crate::keys::{BuildError, Draft, SelectionError, has_id_coin};
+use crate::keys::{BuildError, Draft, SelectionError, has_id_coin, id_coins};
+use crate::payments::order::without_change;
 use crate::payments::payer::{PayFailure, Prices, SALTS, Submission, pays_order};
 use crate::{Error, Observer, Order, Paid};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -224,6 +226,15 @@ impl Progress<'_> {
             Some(other) => Err(outdated(*next, &format!("{other} may have paid its rows"))),
             None => Ok(()),
         }
+    }
+
+    /// Returns whether a file pays only rows of this list. A copy may have drafted it with further ones.
+    pub(crate) fn has_rows_of(&self, file: &[Transaction]) -> bool {
+        let rows = BTreeSet::from_iter(self.tally.rows().map(|(row, _)| (row.memo.as_bytes(), row.to, row.amount)));
+        file.iter().map(|part| &part.body).all(|body| {
+            without_change(body).iter().all(|paid| rows.contains(&(&body.memo[..], *paid.lock.owner(), paid.amount)))
+                && (self.tally.unpaid_count() > 0 || id_coins(body).all(|coin| self.spent.contains(&coin)))
+        })
     }
 
     /// Takes note of a signed file, so that no other attempt can pay its rows beside it.

@@ -147,7 +147,7 @@ impl<'a> Progress<'a> {
     /// Returns the ids that no copy may pay any more.
     pub(crate) fn used_ids(&self) -> Vec<String> {
         let mut ids = self.tally.paid_ids();
-        if self.is_stopped() && self.has_begun {
+        if self.is_stopped() && (self.has_begun || self.tally.is_named()) {
             ids.extend(self.tally.named_unpaid().map(|(.., name)| name));
         }
         if self.is_stopped() || self.has_begun {
@@ -349,7 +349,7 @@ impl<'a> Progress<'a> {
             self.tally.named_unpaid().map(|(at, _, name)| (at, name)).unzip();
         let mut open = Vec::from_iter(rows.into_iter().zip(wallet.id_coins(&names)?));
         open.retain(|(_, coin)| !self.spent.contains(coin));
-        let uses = wallet.chain().id_uses(&Vec::from_iter(open.iter().map(|(_, coin)| *coin))).await?;
+        let uses = wallet.id_uses(&Vec::from_iter(open.iter().map(|(_, coin)| *coin))).await?;
         let mut unknown = Vec::new();
         for ((at, coin), used) in open.iter().zip(uses) {
             match used {

@@ -1,7 +1,8 @@
 //! Rules out the unpaid rows of a list.
 //!
 //! Until the list has begun, one cancellation spends its own coin, which every first part needs. Afterwards it takes the
-//! coins of all unpaid rows, since any copy may have signed a part for them.
+//! coins of all unpaid rows, since any copy may have signed a part for them. Rows with ids of their own always lose
+//! their coins, since other lists may have them too.
 
 use super::progress::lines;
 use super::tally::Stray;
@@ -21,7 +22,7 @@ impl Progress<'_> {
     fn cancellations(&self, options: &Order, prices: &Prices) -> Result<Vec<Order>, Error> {
         let id = &self.tally.id;
         let order = |names: &[String]| Order { part: Some(names.to_vec()), ..Order::cancellation(id, options) };
-        let needs_rows = self.has_begun && prices.has_coins;
+        let needs_rows = (self.has_begun || self.tally.is_named()) && prices.has_coins;
         let is_enough = |is_enough: &bool| *is_enough || !needs_rows;
         if self.was_stopped || self.cancellations.values().any(is_enough) {
             return Ok(Vec::new());
@@ -29,7 +30,8 @@ impl Progress<'_> {
         if !needs_rows {
             return Ok(vec![order(std::slice::from_ref(id))]);
         }
-        let names = Vec::from_iter(self.tally.named_unpaid().map(|(.., name)| name));
+        let own = (!self.has_begun).then(|| id.clone());
+        let names = Vec::from_iter(own.into_iter().chain(self.tally.named_unpaid().map(|(.., name)| name)));
         let coins = self.wallet().id_coins(&names)?;
         let open = names.into_iter().zip(coins).filter(|(_, coin)| !self.spent.contains(coin));
         let mut orders =
