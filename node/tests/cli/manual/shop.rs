@@ -8,6 +8,7 @@ use timecoin_node::config::read_genesis;
 use timecoin_node::wallet::read_address;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::genesis::Genesis;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_testkit::{bond, devnet};
 
@@ -66,7 +67,9 @@ fn old_mainnet() -> Site {
     let (owner, network) = read_address(&site.output("time-cli address")).unwrap();
     let bonds = validators.map(|node| bond(site.key(node), time(1_000)));
     let outputs = bonds.into_iter().chain([Output { amount: Amount(FUNDS), lock: Lock::Address(owner) }]);
-    site.launch(&validators, Genesis { network, time_ms: days_ago_ms(), ..devnet("old", LONG, outputs) });
+    let mut genesis = Genesis { network, time_ms: days_ago_ms(), ..devnet("old", LONG, outputs) };
+    genesis.begin_with(RuleSet::IDS);
+    site.launch(&validators, genesis);
     for node in validators {
         let said = site.refused(&format!("timed --config {node}/config.toml"), 2, &["hours old"]);
         site.set(node, "network.checkpoints", vec![word_after(&said, "agree on the last block, add ")]);
@@ -89,7 +92,7 @@ fn a_shop_with_its_own_node_takes_payments_and_pays_out() {
     if !has_programs(&["python3"]) {
         return;
     }
-    let mut site = Site::with_wallet(LONG);
+    let mut site = Site::with_wallet_under(RuleSet::IDS, LONG);
     let port = Port::reserve();
     prepare(&mut site);
     // Off a mainnet, the reader skips that command.

@@ -10,6 +10,7 @@ use timecoin_node::wallet::{read_address, read_key};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::PublicKey;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_testkit::{bond, devnet};
 
@@ -91,21 +92,28 @@ impl Site {
     pub fn pair(epoch_blocks: u64) -> Self {
         let site = Self::of(&["founder", "my-node"]);
         let own = bond(site.key("my-node"), time(1_000));
-        site.with_founder(epoch_blocks, vec![own])
+        site.with_founder(RuleSet::FIRST, epoch_blocks, vec![own])
     }
 
     /// Starts a [`pair`](Self::pair) in which a wallet owns the bond of `my-node` and [`FUNDS`].
     pub fn with_wallet(epoch_blocks: u64) -> Self {
+        Self::with_wallet_under(RuleSet::FIRST, epoch_blocks)
+    }
+
+    /// Starts such a pair at a rule set.
+    pub fn with_wallet_under(rules: RuleSet, epoch_blocks: u64) -> Self {
         let mut site = Self::of(&["founder", "my-node"]);
         site.run("time-cli wallet create --network devnet");
         let (owner, _) = read_address(&site.output("time-cli address")).unwrap();
         let own = Output { amount: Amount(time(1_000)), lock: Lock::Bond { validator: site.key("my-node"), owner } };
-        site.with_founder(epoch_blocks, vec![own, Output { amount: Amount(FUNDS), lock: Lock::Address(owner) }])
+        site.with_founder(rules, epoch_blocks, vec![own, Output { amount: Amount(FUNDS), lock: Lock::Address(owner) }])
     }
 
-    fn with_founder(mut self, epoch_blocks: u64, mut outputs: Vec<Output>) -> Self {
+    fn with_founder(mut self, rules: RuleSet, epoch_blocks: u64, mut outputs: Vec<Output>) -> Self {
         outputs.push(bond(self.key("founder"), time(100_000)));
-        self.launch(&["founder", "my-node"], devnet("pair", epoch_blocks, outputs));
+        let mut genesis = devnet("pair", epoch_blocks, outputs);
+        genesis.begin_with(rules);
+        self.launch(&["founder", "my-node"], genesis);
         self.start("founder");
         self.start("my-node");
         self.await_votes("my-node");

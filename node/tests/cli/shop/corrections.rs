@@ -141,9 +141,9 @@ fn a_row_that_is_corrected_while_its_part_is_under_way_is_paid_once() {
     pay(Some(100), &format!("--wait 1 --rpc {hoarding}")).fails_with("may still become final");
     net.send(RICH, &net.cli("address").first_line(), "50");
     // A node that holds the part no longer offers its money.
-    let holding = liar(&net, move |_, honest| {
+    let holding = liar(&net, move |call, honest| {
         let mut answer = honest();
-        if let Some(Value::Array(outputs)) = answer.pointer_mut("/result/outputs") {
+        if let Some(Value::Array(outputs)) = answer.get_mut("result").filter(|_| call["method"] == "listunspent") {
             outputs.retain(|output| !output.to_string().contains(&first));
         }
         answer

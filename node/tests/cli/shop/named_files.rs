@@ -19,13 +19,18 @@ fn two_members_files_for_one_id_pay_once() {
         let address = found(&net, 2, MEMBERS);
         write_list(&net, 0..300);
         for (name, order) in [("invoice", "send PAYEE 9 --id invoice-17"), ("wages", PAY)] {
-            for (member, income) in [("ann", "12"), ("cat", "10")] {
+            for (member, income, rate) in [("ann", "12", 1), ("cat", "10", 2)] {
                 // Money that arrives in between makes the second drafter choose another coin.
                 net.send(RICH, &address, income);
-                team(&net, &format!("{order} --state-dir {member} --unsigned {member}-{name} --again")).ok();
+                team(
+                    &net,
+                    &format!("{order} --state-dir {member} --unsigned {member}-{name} --fee-rate {rate} --again"),
+                )
+                .ok();
             }
             complete(&net, &format!("ann-{name}")).ok();
-            assert_ne!(complete(&net, &format!("cat-{name}")).code, 0);
+            let second = complete(&net, &format!("cat-{name}"));
+            assert_ne!(second.code, 0, "{order}: {}{}", second.out, second.err);
             team(&net, &format!("submit ann-{name}")).ok();
         }
         assert_eq!((net.money(&net.address(SHOP)), times_paid(&net, 300)), (9 * TIME, vec![1; 300]));

@@ -73,7 +73,16 @@ impl Net {
 
     /// Returns a network that stays under rule set 4 until [`adopt_ids`](Self::adopt_ids).
     pub fn without_ids() -> Self {
-        Self { rules_max: 4, ..Self::founded(|genesis| genesis.begin_with(RuleSet::GROUPS)) }.started()
+        Self::without_ids_but(|_| {})
+    }
+
+    /// Returns such a network with a changed genesis.
+    pub fn without_ids_but(change: impl FnOnce(&mut Genesis)) -> Self {
+        let founded = Self::founded(|genesis| {
+            genesis.begin_with(RuleSet::GROUPS);
+            change(genesis);
+        });
+        Self { rules_max: 4, ..founded }.started()
     }
 
     pub fn adopt_ids(&mut self) {

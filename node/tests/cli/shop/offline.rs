@@ -41,7 +41,7 @@ fn a_watch_only_wallet_pays_through_a_signer_without_a_node() {
     let asked = cold("sign pay.json");
     assert!(
         asked.err.contains(&shop)
-            && ["5 TIME to others, fee 0.0001", r#"memo "rent" (unchecked)"#, ", a devnet"]
+            && ["5 TIME to others, fee 0.00021", r#"pays the id "a""#, r#"memo "rent" (unchecked)"#, ", a devnet"]
                 .iter()
                 .all(|part| asked.err.contains(part)),
         "{}",

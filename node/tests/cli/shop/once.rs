@@ -77,7 +77,7 @@ fn damaged_files_of_a_paid_id_and_of_the_network_name_their_remedies() {
     net.cli(&line).fails_with("this order was paid");
     assert!(net.cli("history").ok().out.contains(&txid));
     std::fs::remove_file(id).unwrap();
-    assert_ne!(net.cli(&line).first_line(), txid);
+    assert_eq!(net.cli(&line).first_line(), txid);
 }
 
 #[test]
@@ -266,7 +266,8 @@ fn a_payment_that_is_not_final_is_listed_and_can_be_cancelled() {
     assert!(cli("cancel --id a").first_line().starts_with("cancelled"));
     let late = net.call("sendrawtransactions", json!([*kept.lock().unwrap()]));
     assert!(late[0]["error"].is_object() && net.money(&shop) == 0 && net.records().is_empty(), "{late}");
-    let paid = cli(&format!("send {shop} 6 --id a")).first_line();
+    cli(&format!("send {shop} 6 --id a")).fails_with("was cancelled by");
+    let paid = cli(&format!("send {shop} 6 --id b")).first_line();
     cli(&format!("cancel {paid}")).fails_with("too late");
 
     cli(&format!("send {shop} 7 --wait 0 --rpc {}", two_faced(&net))).fails_with("may still become final");

@@ -45,7 +45,14 @@ pub fn serve(handle: impl Fn(&TcpStream, &str, Value) -> io::Result<()> + Send +
 /// Serves JSON-RPC in front of the node. `lie` gets each call and a function that returns the
 /// honest answer. A notification comes as its own request.
 pub fn liar(net: &Net, lie: impl Fn(&Value, &dyn Fn() -> Value) -> Value + Send + Sync + 'static) -> String {
-    let node = net.port.address();
+    liar_before(net.port.address(), lie)
+}
+
+/// Returns a [`liar`] in front of any node.
+pub fn liar_before(
+    node: SocketAddr,
+    lie: impl Fn(&Value, &dyn Fn() -> Value) -> Value + Send + Sync + 'static,
+) -> String {
     serve(move |stream, head, request| {
         if head.starts_with("GET") {
             return relay_socket(stream, head, node, |message| lie(&message, &|| message.clone()));

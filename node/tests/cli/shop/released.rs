@@ -1,8 +1,10 @@
 //! A shop that ran the programs of a release continues with its files.
 
 use crate::shop::net::time_cli;
+use crate::shop::proxy::liar_before;
 use std::path::Path;
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 use timecoin_harness::{Node, Process, remove_bootstrap, run, until};
 
 /// The payment that the shop's webhook refused.
@@ -116,7 +118,16 @@ fn blocks_13_a_group_and_its_half_signed_list_continue() {
     assert_eq!(stored["groups"][0]["need"], 2);
 
     cli("--keystore cat.json sign list.json --yes");
-    cli("--keystore team.json submit list.json");
+    // For minutes, the blocks continue the stored dates (B-12). Until then, the wallet would wait for a current node.
+    let current = liar_before(node.rpc().trim_start_matches("http://").parse().unwrap(), |_, honest| {
+        let mut answer = honest();
+        let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+        for tip in ["/result/time_ms", "/result/tip/time_ms"] {
+            answer.pointer_mut(tip).into_iter().for_each(|time_ms| *time_ms = now_ms.into());
+        }
+        answer
+    });
+    cli(&format!("--keystore team.json --rpc {current} submit list.json"));
     // With its file of rows, version 0.7.0 would miss the later parts, and pay them again.
     let old_rows = run(timecoin_harness::command("find").args([".", "-name", "rows.json"]).current_dir(&home));
     assert_eq!(old_rows.ok().out, "");
@@ -146,10 +157,10 @@ fn ids_lists_and_drafts_with_id_coins_continue() {
         cli("wallet", &format!("send {payee} 1 --id wrong {state}")).fails_with("was cancelled by");
         cli("wallet", &format!("{invoices} invoices --id-column ref {state}")).ok();
     }
-    cli("wallet", &format!("{invoices} other")).fails_with("invoice-1");
+    cli("wallet", &format!("{invoices} other")).fails_with("were paid before");
     assert_eq!(balance(), before);
 
-    cli("public", "send-many wages.csv --id bonus --yes --unsigned bonus.json").fails_with("this list was stopped");
+    cli("public", "send-many wages.csv --id bonus --yes --unsigned bonus.json").fails_with("was cancelled by");
     assert!(cli("public", "unfinished").ok().out.contains("list wages: 0 of 300 rows"));
     cli("wallet", "sign wages.json --yes --list wages.csv").ok();
     cli("public", "submit wages.json").ok();

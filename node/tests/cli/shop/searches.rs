@@ -8,7 +8,7 @@ use timecoin_harness::{Port, Process, command, heavy, run};
 #[test]
 fn an_id_is_not_paid_again_at_an_archive_after_a_search_at_a_young_node() {
     let _permit = heavy();
-    let net = Net::with(|genesis| genesis.params.epoch_blocks = 5);
+    let net = Net::without_ids_but(|genesis| genesis.params.epoch_blocks = 5);
     let home = shop(&net, 1).remove(0);
     run(command("sh").args(["-ec", "cp shop backup; cp -R shop.state backup.state"]).current_dir(&net.home)).ok();
     let far = net.cli("--keystore shop address new --count 150").ok().out;
@@ -23,7 +23,7 @@ fn an_id_is_not_paid_again_at_an_archive_after_a_search_at_a_young_node() {
     net.cli("--keystore restored wallet import --network devnet --phrase-file words").ok();
     for wallet in ["restored", "backup"] {
         net.cli(&format!("{young} --keystore {wallet} balance --search")).ok();
-        net.cli(&format!("--keystore {wallet} {payout}")).fails_with(&format!("has made an equal payment, {txid}"));
+        net.cli(&format!("--keystore {wallet} {payout}")).fails_with(&format!("not recorded here: {txid}"));
     }
     assert_eq!(net.money(&payee), 20 * TIME);
 }

@@ -67,8 +67,8 @@ fn unfinished_payments_are_settled_before_a_wallet_has_inherited_all() {
     net.cli(&advice(&net.cli(inherit)).replace("OLD_KEYSTORE", "old")).ok();
     net.cli(inherit).ok();
     assert!(net.cli(&paid).ok().out.contains("an earlier try paid this"));
-    net.cli(&stuck).ok();
-    assert_eq!(net.money(&shop), 3 * TIME);
+    net.cli(&stuck).fails_with("was cancelled by");
+    assert_eq!(net.money(&shop), 2 * TIME);
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn the_last_screen_sums_up_all_that_thousands_of_rows_do() {
         format!("\n{:48}40000\n", address(BOB)),
         format!("\n{:48}3000\n bond for key {validator}\n", address(BOB)),
         format!("\n{:48}2000\n withdrawn from {validator}\n", address(SHOP)),
-        format!("\n{:48}2994\n", "and 1995 more, listed above"),
+        format!("\n{:48}2995\n", "and 1996 more, listed above"),
         "\n2004 transactions: 47000 TIME to others, fee 0.2004 TIME\n".to_owned(),
         "\nbonds 4000 TIME, of which 3000 to others\nwithdraws 2000 TIME, of which 2000 to others\n".to_owned(),
         "\n7 TIME of change to this wallet\n".to_owned(),

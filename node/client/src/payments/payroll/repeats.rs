@@ -12,11 +12,10 @@ use futures::future::try_join_all;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Progress<'_> {
-    /// Fails if an unpaid row with a memo equals a payment in the journal, or the whole list one without an id.
-    /// Returns a warning if the list equals one under another id.
+    /// Fails if an unpaid row with a memo equals a payment in the journal. Returns a warning if a list without a memo
+    /// equals an earlier one.
     pub(super) async fn refuse_repeats(&self) -> Result<Option<String>, Error> {
-        let journal = &self.wallet().journal;
-        let open = journal.peek().await?;
+        let open = self.wallet().journal.peek().await?;
         let rows = Vec::from_iter(self.tally.unpaid().map(|(_, row)| row).filter(|row| !row.memo.is_empty()));
         let memos = Vec::from_iter(BTreeSet::from_iter(rows.iter().map(|row| row.memo.as_bytes())));
         let mut ids = BTreeSet::new();
@@ -52,12 +51,9 @@ impl Progress<'_> {
         let topic = self.tally.as_one_order().and_then(|whole| whole.topic()).filter(|_| !self.has_begun);
         let Some(topic) = topic else { return Ok(None) };
         match open.payment_of(&topic).await? {
+            Some(txid) if !rows.is_empty() => Err(Error::AlreadyPaid(txid)),
             // A new id is how next month's equal wages are paid, but it may also be a mistyped retry.
-            Some(txid) if journal.ids().await?.contains_key(&txid) => {
-                Ok(Some(format!("{txid} has paid the same rows before, but not under this id")))
-            }
-            Some(txid) => Err(Error::AlreadyPaid(txid)),
-            None => Ok(None),
+            equal => Ok(equal.map(|txid| format!("{txid} has paid the same rows before, but not under this id"))),
         }
     }
 }

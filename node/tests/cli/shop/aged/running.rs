@@ -117,8 +117,9 @@ impl Aged {
     /// Returns all bytes that a new phone loads for a voucher and its first payment, or `None` without a browser.
     pub fn first_payment_of_a_phone(&self) -> Option<usize> {
         let page = format!("{}/wallet/", self.nodes[0].ready["public_rpc"].as_str().unwrap());
-        let voucher =
-            self.net.cli(&format!("--json {} voucher create first 5 --page {page}", self.net.by(BOB))).ok().json();
+        // The wallet's payments of the written past are in no state directory.
+        let line = format!("--json {} voucher create first 5 --again --page {page}", self.net.by(BOB));
+        let voucher = self.net.cli(&line).ok().json();
         let variables = [("VOUCHER", voucher["link"].as_str().unwrap()), ("PAYEE", &self.net.address(RICH))];
         let lines = output_of(&["chromium"], "aged", &variables)?;
         Some(lines.iter().find_map(|line| line.strip_prefix("bytes: ")).unwrap().parse().unwrap())
