@@ -43,7 +43,8 @@ async fn show_payment(wallet: &Wallet, id: &str, output: Output) -> Result<bool,
             ("list", Some(paid.txid), "a list has begun; add --list FILE for its rows".to_owned())
         }
         (IdUse::Final(paid), _) if is_cancellation(&paid.body) => {
-            ("cancelled", Some(paid.txid), "it can never be paid".to_owned())
+            let by_whom = if wallet.regime().await?.has_coins() { "" } else { " with this state directory" };
+            ("cancelled", Some(paid.txid), format!("it can never be paid{by_whom}"))
         }
         (IdUse::Final(paid), _) => {
             // A row of a list has no change.

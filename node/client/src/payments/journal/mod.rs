@@ -27,8 +27,9 @@ mod record;
 #[cfg(not(target_family = "wasm"))]
 mod succession;
 
+pub(crate) use ids::IdPayment;
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use ids::{BORROWED, IdPayment, READS_AT_ONCE};
+pub(crate) use ids::{BORROWED, READS_AT_ONCE};
 pub(crate) use record::Record;
 pub(crate) use record::Stage;
 #[cfg(not(target_family = "wasm"))]
