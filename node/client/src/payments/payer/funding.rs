@@ -1,8 +1,8 @@
 //! Asks for the coins of a payment, and builds its transaction.
 
-use super::ids::Regime;
-use super::selection::{Offer, select, target};
-use super::step::{Run, Step, unfinished};
+use super::regime::Regime;
+use super::selection::{select, target};
+use super::step::{Offer, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::chain::balance_cache::{FEW_ADDRESSES, Recheck};
 use crate::chain::history::payers;

@@ -13,6 +13,7 @@
 //! The journal is asked first, since it keeps receipts that nodes prune, and ids that were paid without coins.
 //! [`old_ids`](super::old_ids) has the rule for those.
 
+use super::regime::Regime;
 use super::step::{Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::chain::ids::IdUse;
@@ -28,30 +29,6 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::{Arc, PoisonError};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, TransactionBody};
-
-/// The guard of a wallet's ids. It only ever advances.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Regime {
-    /// The network's rules have no id coins, so only journals know ids.
-    Journal,
-    /// New ids have coins, but there may be older ones without.
-    Both,
-    /// All ids have coins.
-    Coins,
-    /// The ids are made up by the wallet page. They mean nothing to other copies, and would only fill the ledger.
-    #[cfg(target_family = "wasm")]
-    Local,
-}
-
-impl Regime {
-    pub(crate) const fn has_coins(self) -> bool {
-        matches!(self, Self::Both | Self::Coins)
-    }
-
-    pub(crate) const fn has_old_ids(self) -> bool {
-        matches!(self, Self::Journal | Self::Both)
-    }
-}
 
 /// Returns whether a transaction is the first of a list, whose last id coin is `coin`. It has a coin for each row, and
 /// so that of the list stands opposite the change.

@@ -6,6 +6,7 @@
 //! | file | job |
 //! |---|---|
 //! | `queue` | the order of calls that run at once |
+//! | `regime` | the guard of the wallet's ids |
 //! | `keys`, `wallet` | keys, addresses and money |
 //! | `group` | the members of a group, and whether it can pay |
 //! | `step` | the state of one call, and its next steps |
@@ -39,6 +40,7 @@ mod parts;
 mod predecessors;
 mod prepare;
 mod queue;
+mod regime;
 mod run;
 mod selection;
 mod stake;
@@ -50,10 +52,10 @@ mod unfinished;
 mod vouchers;
 mod wallet;
 
-pub(crate) use ids::Regime;
 pub use keys::Signer;
 pub(crate) use live::PayFailure;
 pub(crate) use parts::Prices;
+pub(crate) use regime::Regime;
 #[cfg(target_family = "wasm")]
 pub(crate) use step::Witness;
 pub use step::{Earlier, Observer};

@@ -2,8 +2,8 @@
 
 use super::funding::reserved;
 use super::live::PayFailure;
-use super::selection::{Offer, target};
-use super::step::{Observer, Run};
+use super::selection::target;
+use super::step::{Observer, Offer, Run};
 use super::wallet::Wallet;
 use crate::keys::{BuildError, Coin, Draft, check_fee, choose_with, fee_limit, unsigned};
 use crate::payments::order::{Kind, without_change};

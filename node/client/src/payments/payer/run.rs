@@ -2,8 +2,7 @@
 
 use super::live::PayFailure;
 use super::queue::Place;
-use super::selection::Offer;
-use super::step::{Observer, Run, Step, TURN_WAIT, Witness};
+use super::step::{Observer, Offer, Run, Step, TURN_WAIT, Witness};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};
 use crate::host::Stopwatch;

@@ -1,6 +1,6 @@
 //! The coins that an order may choose from, and the rule by which it does.
 
-use super::step::Run;
+use super::step::{Offer, Run};
 use crate::keys::{
     BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_target, choose_all, choose_with, format_time,
 };
@@ -9,22 +9,7 @@ use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order};
 use std::collections::BTreeSet;
 use timecoin_protocol::amount::Amount;
-use timecoin_protocol::rules::Limits;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output};
-
-/// Coins and prices, as a node states them.
-#[derive(Clone)]
-pub(super) struct Offer {
-    pub(super) coins: Vec<Coin>,
-    /// Whether the addresses have no further coins.
-    pub(super) is_whole: bool,
-    /// The client's turn at the time of the request, which selects the node.
-    pub(super) turn: usize,
-    pub(super) fee_rate: u64,
-    pub(super) limits: Limits,
-    /// Number of signature slots that the wallet's group adds to a transaction.
-    pub(super) entry_slots: usize,
-}
 
 impl Offer {
     /// Returns these prices with one coin of many.

@@ -1,12 +1,11 @@
 //! The state of one call that pays an order, its next steps, and its observer.
 
-use super::ids::Regime;
-use super::selection::Offer;
+use super::regime::Regime;
 use super::wallet::Wallet;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::Sightings;
 use crate::host::Stopwatch;
-use crate::keys::{ADDRESSES_MAX, SelectionError, format_time};
+use crate::keys::{ADDRESSES_MAX, Coin, SelectionError, format_time};
 use crate::payments::journal::Record;
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
@@ -16,6 +15,7 @@ use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::rules::Limits;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 
 /// Longest wait for its turn of an order that does not wait for finality. A program may start thousands at once.
@@ -72,6 +72,20 @@ impl Observer for Witness {
     fn warning(&mut self, text: &str) {
         self.warnings.push(text.to_owned());
     }
+}
+
+/// Coins and prices, as a node states them.
+#[derive(Clone)]
+pub(super) struct Offer {
+    pub(super) coins: Vec<Coin>,
+    /// Whether the addresses have no further coins.
+    pub(super) is_whole: bool,
+    /// The client's turn at the time of the request, which selects the node.
+    pub(super) turn: usize,
+    pub(super) fee_rate: u64,
+    pub(super) limits: Limits,
+    /// Number of signature slots that the wallet's group adds to a transaction.
+    pub(super) entry_slots: usize,
 }
 
 /// Earlier payments of a request or refund.

@@ -1,8 +1,8 @@
 //! The wallet: its keys, addresses and money.
 
-use super::ids::Regime;
 use super::keys::{Keyring, Signer};
 use super::queue::Queue;
+use super::regime::Regime;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::{paid_to, payers};
 use crate::chain::used_addresses::{BIRTH, Counter};
