@@ -346,14 +346,17 @@ test("the time limit covers the wait for another call, and for another client's 
 test("calls at once share the first search of a restored wallet", async () => {
   let release;
   const held = new Promise((resolve) => (release = resolve));
-  const rpc = await proxy(net.rpc, (call, honest) => call.method === "sumbalances" ? held.then(honest) : honest());
-  const restored = await (await net.connect({ rpc })).openWallet((await net.funded()).wallet.phrase());
+  // Only ids without coins need that search.
+  const old = await dev("--rules=4", "--validators=1");
+  const rpc = await proxy(old.rpc, (call, honest) => call.method === "sumbalances" ? held.then(honest) : honest());
+  const restored = await (await old.connect({ rpc })).openWallet((await old.funded()).wallet.phrase());
   const stop = new AbortController();
   const first = restored.pay({ id: "first", to: PAYEE, amount: TIME, signal: stop.signal });
   await fails(restored.pay({ id: "second", to: PAYEE, amount: TIME, timeoutMs: 200 }), "busy");
   stop.abort();
   release();
   await assert.rejects(first, { name: "AbortError" });
+  await old.node.kill();
 });
 
 // Regression test: the first balance of a new wallet asked about 10,000 addresses.
