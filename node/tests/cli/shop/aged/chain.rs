@@ -6,7 +6,7 @@
 use crate::shop::net::{ANN, BOB, RICH, SHOP, TIME, key};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 use timecoin_node::store::{Maintenance, Opened, Store};
 use timecoin_protocol::address::{NetworkKind, Owner};
@@ -62,6 +62,14 @@ pub fn now_ms() -> u64 {
     UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap()
 }
 
+/// Returns another time for each call. Two tests with one plan would otherwise share a network and its keys' locks.
+fn unique_ms() -> u64 {
+    static LAST: Mutex<u64> = Mutex::new(0);
+    let mut last = LAST.lock().unwrap();
+    *last = now_ms().max(*last + 1);
+    *last
+}
+
 fn validator(number: usize) -> SecretKey {
     timecoin_testkit::key(22, number)
 }
@@ -75,7 +83,7 @@ impl Plan {
         outputs.extend((0..self.idle).map(|number| bond(timecoin_testkit::key(23, number).public(), BOND_UNITS_MIN)));
         let mut genesis = devnet(self.name, self.epoch_blocks, outputs);
         genesis.network = NetworkKind::Testnet;
-        genesis.time_ms = now_ms() - 365 * DAY_MS - DAY_MS / 2;
+        genesis.time_ms = unique_ms() - 365 * DAY_MS - DAY_MS / 2;
         genesis.params.block_interval_ms = self.block_ms;
         genesis
     }
