@@ -171,7 +171,7 @@ pub enum Error {
         /// The remainder.
         rest: Amount,
     },
-    /// These keys have made a payment that the state directory lacks, where an id may be paid without its coin.
+    /// A payment of this wallet that the state directory lacks. It may have paid the order's id without that id's coin.
     /// Nothing was sent.
     #[error("{}; nothing was sent", self.without_assurance())]
     PaidByCopy(Txid),

@@ -52,7 +52,7 @@ safeguards! {
     Throttling,
     /// A node that hangs is left within seconds.
     HangingNode,
-    /// Where an id may be paid without its coin, the journal must account for every spend of the wallet.
+    /// The journal must account for every spend of the wallet, as long as ids may have been paid without their coins.
     CopiedPayments,
     /// Equal payments of different ids differ in their fees, while they have no coins.
     Salt,

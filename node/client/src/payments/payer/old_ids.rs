@@ -1,6 +1,7 @@
 //! The rule for ids that may have been paid without their coin: before rule set 5, or before a relaunch.
 //!
-//! Such an id is only in the journal of the copy that paid it, and any payment of the wallet may be the one. So:
+//! An id without a coin is only in the journal of the copy that paid it, and any payment of the wallet may have been
+//! for it. So:
 //!
 //! **An id is paid only if the journal accounts for every spend of the wallet, as far as a node with the blocks has
 //! shown.**
@@ -44,7 +45,7 @@ struct Progress {
 
 /// The spends of the wallet, as one node has shown them.
 struct Audit {
-    /// Those that the journal lacks, newest first.
+    /// The spends that the journal lacks, newest first.
     unknown: Vec<Entry>,
     /// The reason why there may be more.
     gap: Option<String>,

@@ -27,7 +27,7 @@ pub(crate) struct Progress<'a> {
     pub(super) files: ListFiles<'a>,
     /// The fee of each transaction that has paid a row.
     pub(crate) fees: BTreeMap<Txid, Amount>,
-    /// The first of them that is known.
+    /// The first known transaction that has paid a row.
     pub(crate) first_part: Option<Paid>,
     /// All coins that the known transactions have spent, with the cancellations.
     pub(super) spent: BTreeSet<OutPoint>,
@@ -45,7 +45,7 @@ pub(crate) struct Progress<'a> {
     pub(crate) live: Vec<Txid>,
     /// The drafted transactions that spend the change of another, by its txid.
     successors: BTreeMap<Txid, Vec<Transaction>>,
-    /// Those whose predecessor is final.
+    /// The drafted transactions whose predecessor is final.
     pub(super) due: Vec<Transaction>,
     old_parts: usize,
     is_saved: bool,
