@@ -36,6 +36,8 @@ export type ErrorCode =
   | "unfinished"
   /** Other payments hold the money. Try again later. */
   | "busy"
+  /** The node has no receipt of `txid`. The payment does not exist, is not final yet, or has not reached that node. */
+  | "not-found"
   /** No node answers. */
   | "unreachable"
   /** The node wants a password, or refuses this host name. */
@@ -356,7 +358,11 @@ export interface Client {
   requestStatus(link: string, options?: Abortable): Promise<RequestStatus>;
   /** Waits until a request has its full amount, or has expired. It outlasts outages of the node. */
   waitForRequest(link: string, options?: WaitOptions): Promise<RequestStatus>;
-  /** Fetches and checks the receipt of a final payment. */
+  /**
+   * Fetches and checks the receipt of a final payment. It asks each node once, and then fails with `not-found`, or with
+   * `missing-blocks` if they lack old blocks. Only if this client or one of its wallets has just seen the payment final,
+   * it gives each node five seconds to catch up.
+   */
   receipt(txid: string, options?: Abortable): Promise<Receipt>;
 }
 

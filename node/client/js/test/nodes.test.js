@@ -6,7 +6,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
 import { connect, createRequest, TIME } from "timecoin";
-import { directory, fails, operated, PAYEE, proxy, run, serve, until } from "./support.js";
+import { directory, fails, operated, PAYEE, proxy, refusal, run, serve, until } from "./support.js";
 
 const net = await operated();
 const order = (id) => ({ id, to: PAYEE, amount: TIME, memo: id });
@@ -48,6 +48,29 @@ test("nodes that redirect, throttle or hang are left for the next", async () => 
   const { wallet } = await net.funded({ rpc });
   assert.equal((await wallet.pay(order("next"))).amount, TIME);
   assert.ok(!isFollowed);
+});
+
+test("an unknown txid is asked for once at each node, and a payment that was seen final until they have it", async () => {
+  let [asked, lags] = [0, 0];
+  const lagging = (call, honest) => {
+    if (call.method !== "getreceipt") return honest();
+    asked += 1;
+    return lags-- > 0 ? refusal("unknown-receipt") : honest();
+  };
+  const rpc = [await proxy(net.publicRpc, lagging), await proxy(net.publicRpc, lagging)];
+  const { client, wallet } = await net.funded({ rpc });
+  const unknown = "ab".repeat(32);
+  assert.deepEqual([(await fails(client.receipt(unknown), "not-found")).txid, asked], [unknown, 2]);
+
+  const { txid } = await wallet.pay(order("lag"));
+  [asked, lags] = [0, 4];
+  assert.deepEqual([(await client.receipt(txid)).txid, asked], [txid, 5]);
+
+  const stranger = await net.connect({ rpc });
+  lags = 2;
+  await fails(stranger.receipt(txid), "not-found");
+  lags = 1;
+  assert.equal((await stranger.receipt(txid)).txid, txid);
 });
 
 test("the first network is remembered, and ids stay paid after a change on purpose", async () => {

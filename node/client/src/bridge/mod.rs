@@ -110,7 +110,7 @@ fn on_session<'a, const IS_WHOLE: bool>(
         "balance" => receiving::balance(session, arguments).err_into().boxed_local(),
         "history" if IS_WHOLE => receiving::history(session, arguments).err_into().boxed_local(),
         "history" => receiving::transactions(session, arguments).err_into().boxed_local(),
-        "receipt" => receiving::receipt(session, arguments).err_into().boxed_local(),
+        "receipt" => receiving::receipt(session, arguments).boxed_local(),
         "datedRequest" => receiving::dated_request(session, arguments).err_into().boxed_local(),
         "requestStatus" => receiving::request_status(session, arguments).err_into().boxed_local(),
         "waitForRequest" => receiving::wait_for_request(session, call, arguments).err_into().boxed_local(),

@@ -13,7 +13,7 @@ use crate::codec::digest;
 use crate::host::Task;
 use crate::keys::{ADDRESSES_MAX, read_address};
 use crate::rpc::unproven;
-use crate::{Address, Error, Invoice, InvoiceStatus, Wallet};
+use crate::{Address, Error, Invoice, InvoiceStatus, RpcFailure, Wallet};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -131,13 +131,21 @@ fn entry(entry: Entry) -> Value {
     ])
 }
 
-pub(super) async fn receipt(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {
+/// Fetches a receipt. A stranger may have named the txid, so only a payment that was seen final is waited for.
+pub(super) async fn receipt(session: &Session, mut arguments: Arguments) -> Result<Value, Failure> {
     let chain = &session.chain;
     let txid = arguments.parsed("txid")?;
     arguments.finish()?;
-    let fetch = || async { chain.receipt(txid, None).await.map_err(|error| chain.naming_blocks(error)) };
-    let proof = chain.client().at_any_node(fetch).await?;
-    Ok(facts(&proof.receipt, chain.genesis(), proof.proven, proof.checkpoint))
+    let presence = chain.client().finals.presence_of(txid);
+    let fetch = || async { chain.receipt_with(txid, None, presence).await.map_err(|error| chain.naming_blocks(error)) };
+    match chain.client().at_any_node(fetch).await {
+        Ok(proof) => Ok(facts(&proof.receipt, chain.genesis(), proof.proven, proof.checkpoint)),
+        Err(Error::Rpc(RpcFailure::Refused(rejection))) if rejection.reason() == "unknown-receipt" => {
+            let message = "the node has no receipt: the payment is unknown there, or not final yet";
+            Err(Failure::new("not-found", message).about(txid))
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 pub(super) async fn addresses(session: &Session, mut arguments: Arguments) -> Result<Value, Error> {

@@ -24,7 +24,17 @@ impl Chain {
     /// # Errors
     /// The node has no receipt, or [`Error::Unproven`] if its receipt does not prove this payment.
     pub async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<Proof, Error> {
-        let answer = self.client.receipt(txid, checkpoint).await;
+        self.receipt_with(txid, checkpoint, Presence::Expected).await
+    }
+
+    /// Returns the result of [`receipt`](Self::receipt), and waits for a node that lags only if the payment is expected.
+    pub(crate) async fn receipt_with(
+        &self,
+        txid: Txid,
+        checkpoint: Option<u64>,
+        presence: Presence,
+    ) -> Result<Proof, Error> {
+        let answer = self.client.receipt(txid, checkpoint, presence).await;
         self.proof_for_others(txid, answer, checkpoint).await
     }
 
@@ -139,7 +149,7 @@ impl Chain {
             // The tip is read first. A payment that is in no block after that will be in a later one.
             let tip = network(&self.client).await?.blocks;
             *checkpoint = Some(self.client.height_of(txid).await?.unwrap_or(tip));
-            answer = self.client.receipt(txid, *checkpoint).await;
+            answer = self.client.receipt(txid, *checkpoint, Presence::Expected).await;
         }
         self.check(txid, &answer?).await
     }
@@ -169,6 +179,8 @@ impl Chain {
         }
         let proven =
             short.check(&self.genesis, known.as_slice(), self.now_ms()).map_err(|error| self.bad_receipt(&error))?;
+        #[cfg(target_family = "wasm")]
+        self.client.finals.note(txid);
         Ok((receipt, proven))
     }
 

@@ -66,9 +66,14 @@ impl Client {
         Ok(answers.into_iter().map(transaction).collect())
     }
 
-    /// Returns the text of a receipt that should exist. It begins at the block of height `checkpoint` if that is given.
-    pub(crate) async fn receipt(&self, txid: Txid, checkpoint: Option<u64>) -> Result<String, RpcFailure> {
-        receipt(self.answer_expecting(RECEIPT, json!([txid, false, checkpoint])).await?)
+    /// Returns the text of a receipt. It begins at the block of height `checkpoint` if that is given.
+    pub(crate) async fn receipt(
+        &self,
+        txid: Txid,
+        checkpoint: Option<u64>,
+        presence: Presence,
+    ) -> Result<String, RpcFailure> {
+        receipt(self.answer_about(RECEIPT, json!([txid, false, checkpoint]), presence).await?)
     }
 
     /// Returns several results of [`receipt`](Self::receipt) from one batch.

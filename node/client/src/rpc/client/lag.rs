@@ -6,7 +6,7 @@
 use super::{Answer, Call, Client};
 use crate::host::{Host, Stopwatch};
 use crate::rpc::blocks::HEADERS;
-use crate::rpc::{Refusal, RpcFailure};
+use crate::rpc::{Presence, Refusal, RpcFailure};
 use crate::safeguard::{Safeguard, is_removed};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -70,6 +70,16 @@ impl Client {
         method: &'static str,
         params: Value,
     ) -> Result<Answer, RpcFailure> {
+        self.answer_about(method, params, Presence::Expected).await
+    }
+
+    /// Calls a method, and repeats it while nodes lack a subject that is expected.
+    pub(in crate::rpc) async fn answer_about(
+        &self,
+        method: &'static str,
+        params: Value,
+        presence: Presence,
+    ) -> Result<Answer, RpcFailure> {
         let mut backoff = Backoff::new(self.host());
         loop {
             let result = match self.call(method, params.clone()).await {
@@ -77,7 +87,7 @@ impl Client {
                 result => Ok(result?),
             };
             let answer = Answer { method, result };
-            if !answer.may_lag() || !backoff.pause().await {
+            if presence == Presence::Possible || !answer.may_lag() || !backoff.pause().await {
                 return Ok(answer);
             }
         }

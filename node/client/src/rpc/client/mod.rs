@@ -5,6 +5,8 @@
 mod batch;
 mod checkpoint;
 mod clock;
+#[cfg(target_family = "wasm")]
+mod finals;
 mod lag;
 
 pub(crate) use batch::View;
@@ -54,6 +56,9 @@ pub struct Client {
     turns: Arc<AtomicUsize>,
     /// The network's time minus this machine's, in milliseconds.
     clock_correction_ms: Arc<AtomicI64>,
+    /// The payments that this client or a clone has just seen final, at any node.
+    #[cfg(target_family = "wasm")]
+    pub(crate) finals: Arc<finals::RecentFinals>,
     pub(crate) timeout: Duration,
     /// Whether it waits for a node that throttles it, although there are others.
     pub(crate) is_patient: bool,
@@ -93,6 +98,8 @@ impl Client {
             urls: urls.into(),
             turns: Arc::default(),
             clock_correction_ms: Arc::default(),
+            #[cfg(target_family = "wasm")]
+            finals: Arc::default(),
             timeout: CALL_TIMEOUT,
             is_patient: false,
             required: None,
