@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use std::path::Path;
-use timecoin_harness::{Process, command, has_programs, heavy, run};
+use timecoin_harness::{Process, command, has_programs, heavy, output, run, skip};
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/client/js");
 
@@ -132,6 +132,25 @@ fn the_checkout_says_what_was_paid() {
 #[test]
 fn vouchers_carry_money_and_nodes_serve_the_pages() {
     passes("vouchers");
+}
+
+#[test]
+fn one_payment_buys_one_answer() {
+    let _permit = heavy();
+    passes("x402");
+}
+
+#[test]
+fn the_stock_middleware_of_x402_sells_through_the_facilitator() {
+    if !has_programs(&["python3"]) {
+        return;
+    }
+    // The link on the test's path would start Python outside of its virtual environment.
+    let found = output(command("python3").args(["-c", "import flask, httpx, sys, x402; print(sys.executable)"]));
+    if !found.status.success() {
+        return skip("needs Python's x402 (pip install --requirement node/client/js/test/requirements.txt)");
+    }
+    output_of(&[], "x402-python", &[("PYTHON", String::from_utf8_lossy(&found.stdout).trim())]);
 }
 
 #[test]
