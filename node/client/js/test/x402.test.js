@@ -6,7 +6,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
 import { EXAMPLE, facilitator, net, payer, prepay, present, PRICE, relay, seller, tenTimes } from "./selling.js";
-import { toHeader } from "./selling.js";
+import { sellerArguments, toHeader } from "./selling.js";
 import { directory, fails, proxy, refusal, run, serve, start } from "./support.js";
 
 const clerk = await facilitator();
@@ -193,4 +193,15 @@ test("a known price leaves one trip to the seller, and one from there to its nod
   // The payer asks again while the seller's node lags.
   lags = 2;
   assert.equal((await count()).seller, 3);
+});
+
+test("a payer gets the answer that it has paid for, although the price has changed", async () => {
+  const { to, shop, url } = await stall();
+  const order = purchase(url, { maxPrice: 2n * PRICE });
+  const number = await numberOf(ann.buy(order));
+  const underWay = await prepay(ann, url);
+  await shop.restart(sellerArguments(to, clerk.url, "0.02"));
+  assert.equal(await numberOf(ann.buy(order)), number);
+  assert.equal(await present(url, underWay), "invalid_amount");
+  assert.equal(await net.money(to), 2n * PRICE);
 });
