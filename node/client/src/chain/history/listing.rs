@@ -122,6 +122,17 @@ impl<'a> Query<'a> {
         }
     }
 
+    /// Returns the size of each first page, if the addresses take `calls` calls.
+    fn first_limit(&self, calls: usize) -> usize {
+        if self.from > 0 {
+            return self.first_page;
+        }
+        // A period may have few transactions, and a page is as long as it was asked for.
+        let wanted = if self.extent.since_ms > 0 { self.extent.count.min(PAGE) } else { self.extent.count };
+        // Twice their share is enough for most calls. A page of one could only repeat its overlap.
+        (wanted.saturating_mul(2) / calls.max(2)).clamp(2, PAGE)
+    }
+
     fn is_recent(&self, entry: &HistoryEntry) -> bool {
         entry.time_ms.is_none_or(|time_ms| time_ms >= self.extent.since_ms)
             && entry.height.is_none_or(|height| height.0 >= self.from)
@@ -153,11 +164,7 @@ impl Chain {
     async fn list_each(&self, query: Query<'_>) -> Result<Listing, Error> {
         let cursor = |owners| Cursor { addresses: self.addresses(owners), before: None, overlap: None, found: 0 };
         let mut cursors: Vec<Cursor> = query.owners.chunks(ADDRESSES_PER_CALL).map(cursor).collect();
-        let mut limit = match query.extent {
-            _ if query.from > 0 => query.first_page,
-            Extent { rewards: true, count, .. } => count.clamp(2, PAGE),
-            _ => PAGE,
-        };
+        let mut limit = query.first_limit(cursors.len());
         let mut listing: Option<Listing> = None;
         let mut tips = Vec::new();
         let mut backoff = Backoff::new(self.host());
@@ -190,6 +197,7 @@ impl Chain {
                 }
                 cursors.extend(self.add_page(&mut sum, query, cursor, page)?);
             }
+            drop_surplus(&mut cursors, &sum.entries, query.extent.count);
             if cursors.is_empty() {
                 let tip = Tip::common(&tips, &sum.entries).unwrap_or(sum.tip);
                 let view = tip.view(sum.view);
@@ -269,6 +277,18 @@ impl Chain {
         }
         let View { url, info } = &listing.view;
         Err(Error::MissingBlocks { url: url.clone(), below, gap: info.gaps.last().cloned() })
+    }
+}
+
+/// Drops the cursors whose pages would be older than the newest `count` of the `entries`, as in a k-way merge.
+fn drop_surplus(cursors: &mut Vec<Cursor>, entries: &[Entry], count: usize) {
+    if cursors.is_empty() || entries.len() < count {
+        return;
+    }
+    let kept = newest(merge(entries.to_vec()), count);
+    if let Some(&Entry { height: Some(height), position: Some(position), .. }) = kept.get(count.saturating_sub(1)) {
+        let oldest = Position { height: Height(height), position };
+        cursors.retain(|cursor| cursor.before.is_none_or(|before| before > oldest));
     }
 }
 
