@@ -12,6 +12,8 @@ use timecoin_protocol::rules::{Limits, RuleSet};
 const OUTPUTS_MAX: usize = 1_000_000;
 /// Number of outputs requested per page.
 const PAGE_OUTPUTS: usize = 1_000;
+/// Number of outputs on the first page if only large ones are wanted, which are usually few.
+const FIRST_PAGE_OUTPUTS: usize = 50;
 
 /// The network of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,11 +42,20 @@ pub async fn network(client: &Client) -> Result<Network, RpcFailure> {
 
 /// Returns all unspent outputs of an owner.
 pub(crate) async fn unspent(client: &Client, owner: &Owner, network: NetworkKind) -> Result<Vec<Unspent>, RpcFailure> {
-    let address = address_text(owner, network);
+    largest_unspent(client, &address_text(owner, network), 0).await
+}
+
+/// Returns the largest unspent outputs of an address, which include all of at least `units_min`.
+pub(crate) async fn largest_unspent(
+    client: &Client,
+    address: &str,
+    units_min: u64,
+) -> Result<Vec<Unspent>, RpcFailure> {
     let mut all: Vec<Unspent> = Vec::new();
     loop {
-        let page = client.outputs(&address, all.last().map(Unspent::input), PAGE_OUTPUTS).await?;
-        let last = page.len() < PAGE_OUTPUTS;
+        let limit = if units_min > 0 && all.is_empty() { FIRST_PAGE_OUTPUTS } else { PAGE_OUTPUTS };
+        let page = client.outputs(address, all.last().map(Unspent::input), limit).await?;
+        let last = page.len() < limit || page.last().is_some_and(|output| output.input().amount.units() < units_min);
         all.extend(page);
         if last || all.len() >= OUTPUTS_MAX {
             return Ok(all);

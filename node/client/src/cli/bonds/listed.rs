@@ -1,10 +1,11 @@
 //! A wallet's bonds, as a node lists them.
 
-use crate::rpc::unproven::unspent;
+use crate::rpc::unproven::largest_unspent;
 use crate::{Chain, Error, Wallet};
 use std::collections::BTreeMap;
 use timecoin_api::LockKind;
 use timecoin_protocol::address::Owner;
+use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::transaction::Input;
 
@@ -24,6 +25,10 @@ pub(super) async fn holders(wallet: &Wallet) -> Result<Vec<Owner>, Error> {
     let others: Vec<Owner> =
         owners.into_iter().zip(survey.spendable).skip(1).filter(may_be_funded).map(|(owner, _)| owner).collect();
     let mut holders = vec![wallet.home()];
+    // Usually the first address has all bonds, which one small call shows.
+    if others.len() > LISTED_MAX && chain.survey(&holders).await?.balance.bonded == survey.balance.bonded {
+        return Ok(holders);
+    }
     let mut open: Vec<&[Owner]> = others.chunks(SURVEYED_MAX).rev().collect();
     while let Some(part) = open.pop() {
         if part.len() <= LISTED_MAX {
@@ -38,7 +43,7 @@ pub(super) async fn holders(wallet: &Wallet) -> Result<Vec<Owner>, Error> {
 /// Returns the bonds of an owner, by validator.
 pub(super) async fn bonds_of(chain: &Chain, owner: &Owner) -> Result<BTreeMap<PublicKey, Vec<Input>>, Error> {
     let mut bonds: BTreeMap<PublicKey, Vec<Input>> = BTreeMap::new();
-    for output in unspent(chain.client(), owner, chain.network().kind).await? {
+    for output in largest_unspent(chain.client(), &chain.address(owner), BOND_UNITS_MIN).await? {
         if let (LockKind::Bond, Some(validator)) = (output.lock.kind, output.lock.validator) {
             bonds.entry(validator).or_default().push(output.input());
         }
