@@ -7,6 +7,7 @@ use super::source::WalletSource;
 use super::state::counter;
 use super::wallet_file::{WalletFile, exported, look_ahead, recognize_created};
 use crate::Error;
+use crate::chain::balance_cache::Recheck;
 use crate::exit::Exit;
 use crate::keys::{ADDRESSES_MAX, GAP, Keystore, UnlockedWallet, directory_of, link_target, replace_private};
 use crate::platform::lock_directory;
@@ -63,10 +64,11 @@ async fn search(
         // Without a count, a search that finds no use leaves no record.
         counter(connected.state.as_ref(), connected.home).raise(connected.chain.host(), 1, 0).await?;
     }
-    let mut found = source.search(connected, unlocked, known.is_none(), output).await?;
+    let recheck = if known.is_some() { Recheck::Active } else { Recheck::All };
+    let mut found = source.search(connected, unlocked, recheck, output).await?;
     if known.is_some_and(|known| found.owners.len() > known) {
         output.warn("a copy of this wallet has handed out addresses; those that were not paid yet may be repeated");
-        found = source.search(source.connect(node, output).await?, unlocked, true, output).await?;
+        found = source.search(source.connect(node, output).await?, unlocked, Recheck::All, output).await?;
     }
     found.chain.ensure_recent(&found.survey.view).map(|()| found.owners.len())
 }

@@ -4,6 +4,7 @@ use super::node_args::NodeArgs;
 use super::output::Output;
 use super::source::WalletSource;
 use crate::Error;
+use crate::chain::balance_cache::Recheck;
 use crate::exit::Exit;
 use crate::payments::payer::groups_frozen;
 use crate::text::date;
@@ -23,7 +24,8 @@ pub struct BalanceArgs {
 
 impl BalanceArgs {
     pub async fn run(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
-        let found = source.find(self.address.as_deref(), self.search, node, output).await?;
+        let recheck = if self.search { Recheck::All } else { Recheck::Funded };
+        let found = source.find(self.address.as_deref(), recheck, node, output).await?;
         let mut sum = found.chain.stated_balance(&found.survey)?;
         let info = &found.survey.view.info;
         // A node that was behind at connecting has been named.

@@ -5,6 +5,7 @@ use super::output::{Output, print, table};
 use super::period::{Books, Period, await_block, beginning};
 use super::search::Found;
 use super::source::WalletSource;
+use crate::chain::balance_cache::Recheck;
 use crate::chain::history::{Csv, Entry, Extent, Kind, net};
 use crate::exit::Exit;
 use crate::keys::format_time;
@@ -61,7 +62,7 @@ impl HistoryArgs {
     async fn show(&self, node: &NodeArgs, source: &WalletSource, output: Output) -> Result<Exit, Error> {
         self.period.check()?;
         let Found { chain, owners, born_ms, survey } =
-            source.find(self.address.as_deref(), false, node, output).await?;
+            source.find(self.address.as_deref(), Recheck::Active, node, output).await?;
         if self.period.is_given() {
             let books = chain
                 .most_complete(|| self.period.books(&chain, &owners, self.old_chain), |books| &books.source)

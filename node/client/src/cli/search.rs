@@ -31,11 +31,11 @@ pub struct Found {
 
 impl WalletSource {
     /// Returns the money of `address`, or else of the wallet with the addresses that its copies have
-    /// used. With `is_thorough`, the search covers all addresses of the wallet.
+    /// used. With [`Recheck::All`], the search covers all addresses of the wallet.
     pub async fn find(
         &self,
         address: Option<&str>,
-        is_thorough: bool,
+        recheck: Recheck,
         node: &NodeArgs,
         output: Output,
     ) -> Result<Found, Error> {
@@ -44,7 +44,7 @@ impl WalletSource {
             let owners = vec![chain.owner(address)?];
             return Ok(Found { survey: chain.survey(&owners).await?, chain, owners, born_ms: None });
         }
-        self.search(self.connect(node, output).await?, None, is_thorough, output).await
+        self.search(self.connect(node, output).await?, None, recheck, output).await
     }
 
     /// Searches for a wallet's addresses. Its keystore is unlocked only if more of them are needed, and the search
@@ -53,7 +53,7 @@ impl WalletSource {
         &self,
         Connected { chain, keys, home, state }: Connected,
         unlocked: Option<&UnlockedWallet>,
-        is_thorough: bool,
+        recheck: Recheck,
         output: Output,
     ) -> Result<Found, Error> {
         let file = match keys {
@@ -79,6 +79,7 @@ impl WalletSource {
             }
             Ok(known.iter().take(count).copied().collect())
         };
+        let is_thorough = recheck == Recheck::All;
         if is_thorough {
             counter.doubt(chain.host()).await;
         }
@@ -87,7 +88,6 @@ impl WalletSource {
             true => ADDRESSES_MAX,
             false => counter.notes(chain.host()).await?.extent(file.count(), ADDRESSES_MAX),
         };
-        let recheck = if is_thorough { Recheck::All } else { Recheck::Funded };
         let (owners, survey) = chain.search(&counter, file.count(), extent, recheck, derive).await?;
         Ok(Found { born_ms: counter.notes(chain.host()).await?.born_ms(), chain, owners, survey })
     }

@@ -8,6 +8,7 @@ use super::source::{Connected, Keys, WalletSource};
 use super::state::counter;
 use super::wallet_file::{WalletFile, look_ahead, owners_of, recognize_created};
 use crate::Error;
+use crate::chain::balance_cache::Recheck;
 use crate::chain::watch::signature::new_secret;
 use crate::chain::watch::{Incoming, Watcher};
 use crate::exit::Exit;
@@ -111,13 +112,13 @@ impl WatchArgs {
             look_ahead(&source.unlock(keystore)?.0, extent, state.as_ref());
         }
         if is_first {
-            source.find(None, false, node, output).await?;
+            source.find(None, Recheck::Active, node, output).await?;
         } else if extent == ADDRESSES_MAX && matches!(file, WalletFile::Keystore(_)) {
             // A complete search lets the watcher follow fewer addresses. It works without one too, so a failure is
             // ignored, and --genesis must not move the wallet.
             let mut node = node.clone();
             node.genesis = None;
-            let _ = source.find(None, false, &node, output).await;
+            let _ = source.find(None, Recheck::Active, &node, output).await;
         }
         let addresses = LiveAddresses::new(client.clone(), source.file()?, state, home);
         Ok((Watcher::of_wallet(client, Arc::new(addresses.clone()), kind, &self.progress), Some(addresses)))

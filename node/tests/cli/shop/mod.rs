@@ -20,6 +20,7 @@ mod halts;
 mod ids;
 mod input;
 mod kills;
+mod large_wallets;
 mod lies;
 mod lists;
 mod named_files;
