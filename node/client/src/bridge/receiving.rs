@@ -87,7 +87,7 @@ pub(super) async fn history(session: &Session, mut arguments: Arguments) -> Resu
     // The package shows no balances.
     let statement = chain.most_complete(|| chain.excerpt(Query::new(&owners, extent)), |statement| statement).await?;
     statement.ensure_whole(born_ms)?;
-    chain.ensure_recent(&statement.listing.view)?;
+    statement.ensure_recent()?;
     Ok(statement.entries.into_iter().map(entry).collect())
 }
 

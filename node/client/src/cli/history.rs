@@ -80,7 +80,7 @@ impl HistoryArgs {
         let count = self.limit.map_or(TABLE_ROWS, usize::from);
         let newest = Extent { count, rewards: self.rewards || self.csv, ..Extent::ALL };
         let statement = Box::pin(chain.best_history(&owners, if is_all { Extent::ALL } else { newest })).await?;
-        let recent = if self.old_chain { Ok(()) } else { chain.ensure_recent(&statement.listing.view) };
+        let recent = if self.old_chain { Ok(()) } else { statement.ensure_recent() };
         let whole = statement.ensure_whole(born_ms).and(recent);
         let mut entries = statement.entries;
         entries.retain(|entry| self.rewards || self.csv || !entry.coinbase);

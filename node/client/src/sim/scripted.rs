@@ -151,3 +151,30 @@ fn a_later_page_from_a_node_that_has_pruned_makes_the_list_incomplete() {
     assert_eq!(list_at(vec![honest(), honest()]).unwrap(), 15);
     assert!(matches!(list_at(vec![honest(), Node { first_block: 4, ..honest() }]), Err(Error::MissingBlocks { .. })));
 }
+
+/// An export of 100,000 payments took three minutes, and then failed since the tip of its list had become old.
+#[test]
+fn a_history_whose_proofs_take_minutes_does_not_blame_the_node() {
+    // Returns the history's duration. Ten minutes pass at `pause_at_ms`.
+    let read = |extent, pause_at_ms| {
+        play(0, async |world| {
+            let now_ms = world.state().now_ms();
+            world.state().ledger.income(own(1), TIME, "", now_ms);
+            world.sleep_ms(5_000).await;
+            let chain = Chain::connect(Process::start(world, 1).client(), Trust::default()).await.unwrap();
+            let start_ms = world.state().uptime_ms;
+            let history = async {
+                assert_eq!(chain.history(&[own(1)], extent).await.unwrap().len(), 1);
+                world.state().uptime_ms - start_ms
+            };
+            let pause = async {
+                world.sleep_ms(pause_at_ms).await;
+                world.state().skipped_ms += 600_000;
+            };
+            futures::future::join(Box::pin(history), pause).await.0
+        })
+    };
+    for extent in [Extent::ALL, Extent { count: 5, ..Extent::ALL }] {
+        read(extent, read(extent, 10_000) - 1);
+    }
+}

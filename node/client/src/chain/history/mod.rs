@@ -107,7 +107,7 @@ impl Chain {
     pub async fn history(&self, owners: &[Owner], extent: Extent) -> Result<Vec<Entry>, Error> {
         let statement = Box::pin(self.best_history(owners, extent)).await?;
         statement.ensure_whole(None)?;
-        self.ensure_recent(&statement.listing.view).map(|()| statement.entries)
+        statement.ensure_recent().map(|()| statement.entries)
     }
 
     /// Returns the money of the addresses in the genesis as an entry, if they had any.

@@ -19,6 +19,8 @@ pub(crate) struct Statement {
     pub(crate) opening: Option<u64>,
     /// The list that it was made from, without its entries.
     pub(crate) listing: Listing,
+    /// Whether the node lagged when it gave the list. The proofs may take minutes, after which any list looks old.
+    is_behind: bool,
     /// The node's first block, if older ones may have entries that were asked for.
     pub(crate) missing_below: Option<u64>,
     /// Whether an amount, or a balance that was asked for, is unknown.
@@ -30,6 +32,11 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
+    /// Fails if the node may not have known the latest payments.
+    pub(crate) fn ensure_recent(&self) -> Result<(), Error> {
+        if self.is_behind { Err(self.listing.view.behind()) } else { Ok(()) }
+    }
+
     /// Fails if a payment or a figure up to the node's last block is missing. `born_ms` is the date of a new phrase.
     pub(crate) fn ensure_whole(&self, born_ms: Option<u64>) -> Result<(), Error> {
         // A wallet has no payments before its birth. Money at the start would show that a fast clock has dated that.
@@ -80,14 +87,9 @@ impl Chain {
     ) -> Result<T, Error> {
         let client = self.client();
         let defects = |result: &T| {
-            let Statement { listing, missing_below, lacks_figures, lacks_slashings, doubtful_fee, .. } =
+            let Statement { is_behind, missing_below, lacks_figures, lacks_slashings, doubtful_fee, .. } =
                 statement(result);
-            (
-                self.ensure_recent(&listing.view).is_err(),
-                *missing_below,
-                *lacks_figures,
-                *lacks_slashings || doubtful_fee.is_some(),
-            )
+            (*is_behind, *missing_below, *lacks_figures, *lacks_slashings || doubtful_fee.is_some())
         };
         let turn_to = |node| {
             while client.node() != node {
@@ -114,10 +116,12 @@ impl Chain {
     /// Returns the newest entries, without balances.
     pub(crate) async fn excerpt(&self, query: Query<'_>) -> Result<Statement, Error> {
         let mut listing = self.list(Query { wants_total: true, ..query }).await?;
+        let is_behind = self.ensure_recent(&listing.view).is_err();
         let mut entries = self.checked(std::mem::take(&mut listing.entries), query.owners, None).await?;
         let money = listing.tip.total;
         let provision = Box::pin(self.book_slashings(&mut entries, &listing, query, u64::MAX, money)).await?;
         Ok(Statement {
+            is_behind,
             missing_below: self.missing_below(&listing, &entries, query.extent).await,
             lacks_figures: entries.iter().any(|entry| entry.is_final() && entry.booking.amount.is_none()),
             lacks_slashings: provision.is_unlisted,
@@ -147,6 +151,7 @@ impl Chain {
     /// Later transactions only lead back from the node's total. That is the node's word, so they need no proof either.
     pub(crate) async fn statement_until(&self, query: Query<'_>, until_ms: u64) -> Result<Statement, Error> {
         let (mut listing, anchor, units) = Box::pin(self.list_with_balance(query)).await?;
+        let is_behind = self.ensure_recent(&listing.view).is_err();
         let last_block = listing.tip.height;
         let is_wanted = |entry: &Entry| until_ms == u64::MAX || entry.time_ms.is_some_and(|time_ms| time_ms < until_ms);
         let needs_proof = |entry: &Entry| match anchor {
@@ -193,6 +198,7 @@ impl Chain {
         entries.retain(is_wanted);
         let lacks_balance = entries.iter_mut().filter(is_counted).any(|entry| entry.booking.balance.is_none());
         Ok(Statement {
+            is_behind,
             missing_below: self.missing_below(&listing, &entries, query.extent).await,
             lacks_figures: lacks_balance || opening.is_none(),
             lacks_slashings: provision.is_unlisted,
