@@ -26,7 +26,7 @@ export type ErrorCode =
   | "partly-paid"
   /** The wallet has payments that these records lack, such as `txid`, and they may be for ids from before rule set 5. */
   | "paid-by-copy"
-  /** The id belongs to a payment with other contents. */
+  /** The id belongs to `txid`, a payment with other contents. */
   | "id-in-use"
   /** The id was cancelled by `txid`, and can never be paid. */
   | "id-cancelled"

@@ -5,7 +5,7 @@ use crate::exit::Exit;
 use crate::keys::{AmountError, BuildError, PhraseError, RequestError, format_time};
 #[cfg(not(target_family = "wasm"))]
 use crate::keys::{KeystoreError, PrivateFileError};
-use crate::text::date;
+use crate::text::{date, in_quotes};
 use std::path::{Path, PathBuf};
 use timecoin_api::Gap;
 use timecoin_protocol::address::AddressError;
@@ -273,7 +273,9 @@ impl Error {
         match self {
             Self::AlreadyPaid(txid) => format!("this was already paid by {txid}"),
             Self::Busy => "the wallet's money is tied up in payments that are not final yet".to_owned(),
-            Self::IdInUse(id) => format!("the id {id:?} belongs to a payment with another payee, amount or memo"),
+            Self::IdInUse(id) => {
+                format!("the id {} belongs to a payment with another payee, amount or memo", in_quotes(id))
+            }
             Self::Unfinished { txid, why } => format!("the payment {txid} is unfinished, and {why}"),
             Self::PartlyPaid { txid, paid, .. } => {
                 format!("{} TIME of this were already paid, as by {txid}", format_time(*paid))

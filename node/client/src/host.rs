@@ -30,6 +30,12 @@ pub trait Host: Debug + Send + Sync {
     /// Returns the content of a file, or `None` if it does not exist.
     fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>>;
 
+    /// Returns the end of a file, from a position in bytes on. The text is empty if the file is shorter.
+    fn read_from(&self, file: PathBuf, offset: usize) -> Task<'static, Result<Option<String>, Error>> {
+        let read = self.read(file);
+        Box::pin(async move { Ok(read.await?.map(|text| text.get(offset..).unwrap_or_default().to_owned())) })
+    }
+
     /// Creates or replaces a file atomically, with its directory.
     fn write(&self, file: PathBuf, text: String) -> Task<'static, Result<(), Error>>;
 

@@ -1,4 +1,4 @@
-//! Reads types from JSON.
+//! Reads types from JSON, and writes it.
 //!
 //! `serde_json` can do this too, but its error messages, its two readers and its reading of structs
 //! from arrays enlarge the WebAssembly module, which phones load. The callers word their own errors.
@@ -15,6 +15,11 @@ pub(crate) fn read<T: DeserializeOwned>(value: &Value) -> Option<T> {
 /// Returns the `T` in a JSON text, or `None` if it is malformed or has another form.
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Option<T> {
     read(&serde_json::from_slice(text.as_bytes()).ok()?)
+}
+
+/// Returns a value as text. Its `Display` would link the `Debug` of strings, with 3 kB of tables of Unicode.
+pub(crate) fn text(value: &Value) -> String {
+    serde_json::to_string(value).unwrap_or_default()
 }
 
 #[derive(Debug, thiserror::Error)]

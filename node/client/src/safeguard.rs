@@ -22,6 +22,8 @@ safeguards! {
     SharedCoin,
     /// A payment is marked as reported only after its result was shown.
     ReportLast,
+    /// An order without an id coin uses only coins that a node has listed since the order began.
+    NewCoins,
     /// A paid id is remembered.
     LastingId,
     /// An attempt of an earlier occasion does not pass for this order.

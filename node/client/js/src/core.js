@@ -8,11 +8,11 @@ import { describe, errorOf, invalid, TimeCoinError } from "./error.js";
 /**
  * A tree of small text files. A change is durable when its promise resolves.
  * @typedef {object} Store
- * @property {(path: string) => Promise<string | null>} read
+ * @property {(path: string, offset: number) => Promise<Uint8Array | null> | Uint8Array | null} read From a byte on.
  * @property {(path: string, text: string) => Promise<void>} write Creates or replaces a file atomically.
  * @property {(path: string, text: string) => Promise<void>} append Creates the file if necessary.
  * @property {(path: string) => Promise<void>} remove
- * @property {(path: string) => Promise<string[]>} list
+ * @property {(path: string) => Promise<string[]> | string[]} list
  * @property {(path: string) => Promise<Release | null>} lock Fails with `null` if any process or tab holds the lock.
  *
  * @typedef {() => Promise<void>} Release
@@ -153,8 +153,9 @@ export class Core {
    * @returns {Effect[]}
    */
   #exchange(head, payload) {
-    const [seed] = crypto.getRandomValues(new BigUint64Array(1));
-    const clocks = { now: Math.max(Date.now(), 0), uptime: Math.floor(performance.now()), seed: Number(seed >> 11n) };
+    // No key depends on the seed.
+    const seed = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
+    const clocks = { now: Math.max(Date.now(), 0), uptime: Math.floor(performance.now()), seed };
     const first = encoder.encode(`${JSON.stringify({ ...head, ...clocks })}\n`);
     const second = typeof payload === "string" ? encoder.encode(payload) : payload;
     const { memory, buffer, turn } = this.#exports;
@@ -242,7 +243,7 @@ export class Core {
     this.#stops.set(id, () => this.#inOrder(async () => await release?.()));
     const claim = async () => {
       release = await store.lock(target);
-      return release && (value || (await store.read(target)) !== null) ? DONE : ABSENT;
+      return release && (value || (await store.read(target, Infinity)) !== null) ? DONE : ABSENT;
     };
     this.#answerLater(id, this.#inOrder(claim));
   }
@@ -265,8 +266,8 @@ export class Core {
  */
 async function useStore(store, { kind, target, value }) {
   if (kind === "read") {
-    const text = await store.read(target);
-    return text === null ? ABSENT : { ...DONE, body: text };
+    const body = await store.read(target, value);
+    return body === null ? ABSENT : { ...DONE, body };
   }
   if (kind === "list") return { ...DONE, body: (await store.list(target)).join("/") };
   await store[/** @type {"write" | "append" | "remove"} */ (kind)](target, value);

@@ -122,7 +122,10 @@ export async function openDatabase(storage = "timecoin") {
   const look = (ask) => transact("readonly", "default", (transaction) => result(ask(transaction.objectStore("files"))));
 
   return {
-    read: async (path) => (await look((files) => files.get(path))) ?? null,
+    async read(path, offset) {
+      const text = await look((files) => files.get(path));
+      return text === undefined ? null : new TextEncoder().encode(text).subarray(offset);
+    },
     write: (path, text) => changeFiles((files) => files.put(text, path)),
     append: (path, text) =>
       changeFiles(async (files) => files.put(((await result(files.get(path))) ?? "") + text, path)),

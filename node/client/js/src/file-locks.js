@@ -5,8 +5,8 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { constants } from "node:fs";
-import { open, readdir, rename, unlink } from "node:fs/promises";
+import { closeSync, constants, openSync, readdirSync, renameSync, unlinkSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
@@ -54,21 +54,33 @@ function isOwned(path) {
  * @param {(path: string) => Promise<T>} use
  */
 async function inside(directory, use) {
-  const handle = await open(directory, "r");
-  return use(`/proc/self/fd/${handle.fd}`).finally(() => handle.close());
+  const file = openSync(directory, "r");
+  try {
+    return await use(`/proc/self/fd/${file}`);
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** @param {string} path */
+function removeSocket(path) {
+  try {
+    unlinkSync(path);
+  } catch { /* Without an owner it holds no lock. */ }
 }
 
 /**
  * Removes the sockets of dead processes whose names begin with `prefix`, and returns the names of the others.
  * @param {string} directory
  * @param {string} prefix
+ * @param {string} [own] A socket to leave out.
  */
-async function owners(directory, prefix) {
+async function owners(directory, prefix, own) {
   const living = [];
-  for (const name of await readdir(directory)) {
-    if (!name.startsWith(prefix) || name.startsWith(".")) continue;
+  for (const name of readdirSync(directory)) {
+    if (!name.startsWith(prefix) || name.startsWith(".") || name === own) continue;
     if (await isOwned(join(directory, name))) living.push(name);
-    else await unlink(join(directory, name)).catch(() => {});
+    else removeSocket(join(directory, name));
   }
   return living;
 }
@@ -82,10 +94,10 @@ const LOCKS = {
       const own = join(directory, name + id);
       // A socket exists before it listens, and would pass for dead. So it gets its name afterwards.
       const close = await listen(join(short, `.${id}`));
-      const release = () => unlink(own).catch(() => {}).then(close);
+      const release = () => (removeSocket(own), close());
       try {
-        await rename(join(short, `.${id}`), own);
-        if ((await owners(short, name)).every((other) => other === name + id)) return release;
+        renameSync(join(short, `.${id}`), own);
+        if ((await owners(short, name, name + id)).length === 0) return release;
       } catch (error) {
         await release();
         throw error;

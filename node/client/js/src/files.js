@@ -1,10 +1,14 @@
 // The records as files, for Node.js.
+//
+// Only syncs leave the event loop. The other calls take less time than a trip through the thread pool.
 
+import { Buffer } from "node:buffer";
 import { randomUUID } from "node:crypto";
-import { mkdir, open, readdir, readFile, realpath, rename, unlink } from "node:fs/promises";
+import * as fs from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
+import { promisify } from "node:util";
 import { hasCode, openLocks } from "./file-locks.js";
 
 /** @import { Store } from "./core.js" */
@@ -12,16 +16,47 @@ import { hasCode, openLocks } from "./file-locks.js";
 /** The directory of the locks. It marks the records as this package's, and `time-cli` keeps away from it. */
 const LOCKS = "js-locks";
 
+/** Number of files that are remembered as durable in their directories. */
+const LINKED_MAX = 64;
+
+const BYTE_ORDER_MARK = Buffer.from("\ufeff");
+
+const fsync = promisify(fs.fsync);
+
 /**
- * Returns a handler that turns the error about a missing file into a value.
+ * Returns the result of `use`, or `null` if its file is missing.
  * @template T
- * @param {T} value
- * @returns {(error: unknown) => T}
+ * @param {string} path
+ * @param {(path: string) => T} use
  */
-const ifMissing = (value) => (error) => {
-  if (hasCode(error, "ENOENT")) return value;
-  throw error;
-};
+function ifPresent(path, use) {
+  try {
+    // Most paths are missing, and an exception is slow.
+    return fs.statSync(path, { throwIfNoEntry: false }) ? use(path) : null;
+  } catch (error) {
+    if (hasCode(error, "ENOENT")) return null;
+    throw error;
+  }
+}
+
+/**
+ * Returns a file from `offset` on, without a byte-order mark.
+ * @param {string} path
+ * @param {number} offset
+ */
+function readFrom(path, offset) {
+  const file = fs.openSync(path, "r");
+  try {
+    const bytes = Buffer.alloc(Math.max(fs.fstatSync(file).size - offset, 0));
+    const length = bytes.length && fs.readSync(file, bytes, { position: offset });
+    return bytes.subarray(bytes.subarray(0, 3).equals(BYTE_ORDER_MARK) ? 3 : 0, length);
+  } finally {
+    fs.closeSync(file);
+  }
+}
+
+/** @param {string} directory */
+const list = (directory) => ifPresent(directory, (path) => fs.readdirSync(path)) ?? [];
 
 /**
  * Makes a file or a directory durable, after writing `text` to it.
@@ -30,12 +65,12 @@ const ifMissing = (value) => (error) => {
  * @param {string} [text]
  */
 async function sync(path, flags, text) {
-  const file = await open(path, flags, 0o600);
+  const file = fs.openSync(path, flags, 0o600);
   try {
-    if (text !== undefined) await file.writeFile(text);
-    await file.sync();
+    if (text !== undefined) fs.writeFileSync(file, text);
+    await fsync(file);
   } finally {
-    await file.close();
+    fs.closeSync(file);
   }
 }
 
@@ -50,7 +85,7 @@ async function syncDirectory(directory) {
  * @param {string} directory
  */
 async function createDirectory(directory) {
-  const first = await mkdir(directory, { recursive: true, mode: 0o700 });
+  const first = fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (let created = directory; first && created.length >= first.length; created = dirname(created)) {
     await syncDirectory(dirname(created));
   }
@@ -62,19 +97,21 @@ async function createDirectory(directory) {
  */
 export async function openFiles(storage = "~/.timecoin/js") {
   const given = resolve(storage.replace(/^~(?=$|[/\\])/, homedir));
-  const names = await readdir(given).catch(ifMissing(/** @type {string[]} */ ([])));
+  const names = list(given);
   // The locks of `time-cli` are of another kind, so the two could pay one order at once.
   if (!names.includes(LOCKS) && names.some((name) => !name.startsWith(".") && name !== "lost+found")) {
     throw new Error(`${given} has other files; name a new or empty directory, and never one of time-cli`);
   }
   await createDirectory(join(given, LOCKS));
-  const root = await realpath(given);
+  const root = fs.realpathSync.native(given);
   const lock = await openLocks(join(root, LOCKS));
+  /** @type {Set<string>} The last files to which this store has appended. Their entries in their directories are durable. */
+  const linked = new Set();
 
   return {
     lock,
-    read: (path) => readFile(join(root, path), "utf8").then((text) => text.replace(/^\ufeff/, ""), ifMissing(null)),
-    list: (path) => readdir(join(root, path)).catch(ifMissing([])),
+    read: (path, offset) => ifPresent(join(root, path), (file) => readFrom(file, offset)),
+    list: (path) => list(join(root, path)),
 
     async write(path, text) {
       const directory = dirname(join(root, path));
@@ -82,24 +119,28 @@ export async function openFiles(storage = "~/.timecoin/js") {
       await createDirectory(directory);
       try {
         await sync(temporary, "wx", text);
-        await rename(temporary, join(root, path));
+        fs.renameSync(temporary, join(root, path));
       } catch (error) {
-        await unlink(temporary).catch(() => {});
+        await fs.promises.unlink(temporary).catch(() => {});
         throw error;
       }
       await syncDirectory(directory);
     },
 
     async append(path, text) {
-      const directory = dirname(join(root, path));
-      await createDirectory(directory);
-      await sync(join(root, path), "a", text);
-      await syncDirectory(directory);
+      const file = join(root, path);
+      const isLinked = linked.has(path) && fs.existsSync(file);
+      await createDirectory(dirname(file));
+      await sync(file, "a", text);
+      if (isLinked) return;
+      await syncDirectory(dirname(file));
+      if (linked.size >= LINKED_MAX) linked.clear();
+      linked.add(path);
     },
 
     async remove(path) {
       const file = join(root, path);
-      await unlink(file).then(() => syncDirectory(dirname(file)), ifMissing(undefined));
+      if (ifPresent(file, fs.unlinkSync) !== null) await syncDirectory(dirname(file));
     },
   };
 }

@@ -82,7 +82,7 @@ test("a tab keeps its payment while it lives, and another finishes it after a cl
 test("a tab that has lost its lock saves and sends nothing", async () => {
   const [first, to] = [await funded(), await net.address()];
   const code = await first.run(async (to) => {
-    // At the request for coins, the journal is locked.
+    // At the request for all coins, the journal is locked.
     const post = fetch;
     globalThis.fetch = async (url, options) => {
       if (options.body.includes("listunspent")) {
@@ -93,7 +93,7 @@ test("a tab that has lost its lock saves and sends nothing", async () => {
       }
       return post(url, options);
     };
-    return await wallet.pay({ id: "a", to, amount: 1000n }).catch((error) => error.code);
+    return await wallet.pay({ id: "a", to, amount: "all" }).catch((error) => error.code);
   }, to);
   assert.deepEqual([code, await net.money(to)], ["storage", 0n]);
 });

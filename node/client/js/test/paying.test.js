@@ -20,7 +20,7 @@ test("an id pays once, and its receipt and history say what was paid", async () 
   const [paid, ...others] = await Promise.all([1, 2, 3].map(() => wallet.pay(order)));
   assert.deepEqual(others.map((other) => other.txid), [paid.txid, paid.txid]);
   assert.deepEqual([paid.amount, paid.earlier, (await wallet.pay(order)).earlier], [150_000_001n, false, true]);
-  await fails(wallet.pay({ ...order, amount: TIME }), "id-in-use");
+  assert.equal((await fails(wallet.pay({ ...order, amount: TIME }), "id-in-use")).txid, paid.txid);
 
   const receipt = await client.receipt(paid.txid);
   assert.deepEqual(await checkReceipt(receipt.text.replace(/.{70}/g, "$&\r\n"), { genesis: client.genesis }), receipt);
@@ -180,7 +180,7 @@ test("a wallet without its records finds its addresses, and the payments of its 
   const { txid } = await wallet.pay(order);
   const copy = await (await net.connect()).openWallet(wallet.phrase());
   await fails(copy.pay({ ...order, paidBy: txid }), "invalid-input", "the network knows all ids");
-  await fails(copy.pay({ ...order, amount: 2n * TIME }), "id-in-use");
+  assert.equal((await fails(copy.pay({ ...order, amount: 2n * TIME }), "id-in-use")).txid, txid);
   const repeated = await copy.pay({ ...order, again: true });
   assert.deepEqual([repeated.txid, repeated.earlier], [txid, true]);
   assert.deepEqual([await copy.addresses(), await copy.balance()], [[wallet.address, second], await wallet.balance()]);
@@ -267,21 +267,28 @@ test("a payment with an unknown outcome is listed, and can be repeated, cancelle
 });
 
 test("an abort at any request leaves a payment that its retry makes once", async () => {
-  const [{ wallet, storage }, to] = [await net.funded(), await net.address()];
   let [left, controller] = [Infinity];
   const rpc = await proxy(net.rpc, undefined, () => left-- === 0 && controller.abort(new Error("stop")));
-  const stopped = await (await net.connect({ rpc, storage })).openWallet(wallet.phrase());
-  let count = 0;
-  for (let hasAborted = true; hasAborted; count += 1) {
-    [left, controller] = [count, new AbortController()];
-    const order = { id: `${count}`, to, amount: TIME };
-    const outcome = await stopped.pay({ ...order, signal: controller.signal }).catch((error) => error);
-    hasAborted = outcome === controller.signal.reason;
-    assert.ok(hasAborted || outcome.txid, outcome);
-    await wallet.pay(order);
+  const counts = [];
+  for (const hasPaid of [false, true]) {
+    const to = await net.address();
+    let count = 0;
+    for (let hasAborted = true; hasAborted; count += 1) {
+      left = Infinity;
+      const { wallet, storage } = await net.funded();
+      if (hasPaid) await wallet.pay({ id: "before", to: PAYEE, amount: TIME });
+      const stopped = await (await net.connect({ rpc, storage })).openWallet(wallet.phrase());
+      [left, controller] = [count, new AbortController()];
+      const order = { id: `${count}`, to, amount: TIME };
+      const outcome = await stopped.pay({ ...order, signal: controller.signal }).catch((error) => error);
+      hasAborted = outcome === controller.signal.reason;
+      assert.ok(hasAborted || outcome.txid, outcome);
+      await wallet.pay(order);
+    }
+    assert.equal(await net.money(to), BigInt(count) * TIME);
+    counts.push(count);
   }
-  assert.ok(count > 2);
-  assert.equal(await net.money(to), BigInt(count) * TIME);
+  assert.ok(counts[0] > 2 && counts[1] > 1, String(counts));
 });
 
 test("a loop gets each payment to a wallet, and again the one that it did not finish", async () => {
@@ -331,15 +338,23 @@ test("the time limit covers the wait for another call, and for another client's 
   });
   const [{ wallet, storage }, to] = [await net.funded({ rpc }), await net.address()];
   const other = await (await net.connect({ storage })).openWallet(wallet.phrase());
-  const first = wallet.pay({ id: "first", to, amount: TIME });
+  const plain = wallet.pay({ id: "plain", to: PAYEE, amount: TIME });
+  await until("a plain call waits for its node", () => release);
+  await other.pay({ id: "meanwhile", to: PAYEE, amount: TIME });
+  isHeld = false;
+  release();
+  await plain;
+
+  [isHeld, release] = [true, null];
+  const first = wallet.pay({ id: "first", to, amount: "all" });
   await until("the first call holds the lock", () => release);
   for (const payer of [wallet, other]) {
     await fails(payer.pay({ id: "second", to, amount: TIME, timeoutMs: 200 }), "busy");
   }
   isHeld = false;
   release();
-  await first;
-  assert.equal(await net.money(to), TIME);
+  const { amount } = await first;
+  assert.equal(await net.money(to), amount);
 });
 
 // Regression test: each call searched all 10,000 addresses, and none heeded its time limit meanwhile.

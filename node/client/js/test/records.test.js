@@ -34,7 +34,7 @@ test("200 payments with ids amid kills are made once each", async (t) => {
       () => requestsLeft-- === 0 && setTimeout(payer.kill, random(25)) && null,
     );
     for (let next = 0; next < PAYMENTS;) {
-      requestsLeft = 1 + random(30);
+      requestsLeft = 1 + random(10);
       payer = script(PAYER, [rpc, storage, wallet.phrase(), to, String(next)]);
       const code = await payer.ended;
       assert.ok(!code, "the payer has failed");
@@ -75,7 +75,7 @@ test("a damaged record stops payments, and a directory that cannot be written se
   const order = { id: "a", to: PAYEE, amount: TIME };
   const cut = await (await net.connect({ rpc: await hoarder(net.rpc), storage })).openWallet(wallet.phrase());
   await fails(cut.pay({ ...order, timeoutMs: 1 }), "not-final");
-  const record = readdirSync(storage, { recursive: true }).find((name) => name.endsWith(".record"));
+  const record = readdirSync(storage, { recursive: true }).find((name) => name.endsWith(join("entries", "0")));
   writeFileSync(join(storage, record), "");
   await fails(wallet.pay(order), "invalid-input", "is damaged");
   await run("sh", ["-c", 'rm -r "$0" && touch "$0"', join(storage, record, "..")]);

@@ -115,6 +115,11 @@ impl Drop for Operation {
     }
 }
 
+/// The message of a failed operation. A `String` as an error would link its `Debug`, with tables of Unicode.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Failed(String);
+
 /// An operation on a file. As a claim, it lasts until it is dropped.
 #[derive(Debug)]
 struct FileOperation {
@@ -133,9 +138,11 @@ impl FileOperation {
         match self.operation.answer().await {
             Ok(Reply { status: ABSENT, .. }) => Ok(None),
             Ok(Reply { body, .. }) => Ok(Some(String::from_utf8_lossy(&body).into_owned())),
-            Err(why) => {
-                Err(Error::Io { action: self.action, path: self.path.clone(), source: std::io::Error::other(why) })
-            }
+            Err(why) => Err(Error::Io {
+                action: self.action,
+                path: self.path.clone(),
+                source: std::io::Error::other(Failed(why)),
+            }),
         }
     }
 
@@ -166,7 +173,11 @@ impl Host for JavaScript {
     }
 
     fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>> {
-        let mut read = FileOperation::start("read", &file, Value::Null);
+        self.read_from(file, 0)
+    }
+
+    fn read_from(&self, file: PathBuf, offset: usize) -> Task<'static, Result<Option<String>, Error>> {
+        let mut read = FileOperation::start("read", &file, offset.into());
         Box::pin(async move { read.text().await })
     }
 

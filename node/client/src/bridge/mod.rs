@@ -65,7 +65,7 @@ pub fn turn<const IS_WHOLE: bool>(message: &[u8]) -> String {
             calls.retain_mut(|call| !call.woken.0.swap(false, Ordering::Relaxed) || is_pending(call));
         }
     });
-    host::take_effects().to_string()
+    crate::json::text(&host::take_effects())
 }
 
 fn is_pending(call: &mut Call) -> bool {

@@ -75,7 +75,7 @@ pub(super) async fn pay<const IS_WHOLE: bool>(
         wallet.adopt(&order, txid).boxed_local().await?;
     }
     let mut witness = Witness::default();
-    let PayFailure { error, cause } = match wallet.pay_keeping_cause(&order, &mut witness).await {
+    let PayFailure { error, cause, txid } = match wallet.pay_keeping_cause(&order, &mut witness).await {
         Ok(paid) => return Ok(result(&paid, witness.warnings)),
         Err(failure) => failure,
     };
@@ -90,7 +90,12 @@ pub(super) async fn pay<const IS_WHOLE: bool>(
         }
         (error, _) => error,
     };
-    Err(Failure::from(error).caused_by(cause.as_deref()))
+    let txid = txid.filter(|_| matches!(error, Error::IdInUse(_)));
+    let failure = Failure::from(error).caused_by(cause.as_deref());
+    Err(match txid {
+        Some(txid) => failure.about(txid),
+        None => failure,
+    })
 }
 
 fn result(paid: &Paid, warnings: Vec<String>) -> Value {

@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::chain::history::{memo_text, payers};
 use crate::chain::watch::Incoming;
-use crate::text::clean_text;
+use crate::text::{clean_text, in_quotes};
 use serde_json::{Map, Value, json};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -83,7 +83,7 @@ impl Arguments {
 
     /// Refuses the arguments that were not taken, since a misspelled one must not pass for absent.
     pub(super) fn finish(self) -> Result<(), Error> {
-        self.0.keys().next().map_or(Ok(()), |name| Err(Error::input(format!("there is no option {name:?}"))))
+        self.0.keys().next().map_or(Ok(()), |name| Err(Error::input(format!("there is no option {}", in_quotes(name)))))
     }
 }
 

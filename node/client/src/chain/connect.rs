@@ -190,7 +190,7 @@ impl Chain {
             latest: latest.map(|latest| hex::encode(encode(latest))),
             description: Some(hex::encode(encode(&self.genesis))),
         };
-        self.host().write(file.clone(), json!(remembered).to_string()).await
+        self.host().write(file.clone(), crate::json::text(&json!(remembered))).await
     }
 }
 

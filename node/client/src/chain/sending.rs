@@ -108,25 +108,27 @@ impl Chain {
     ) -> Result<Paid, Error> {
         self.ensure_current()?;
         Box::pin(self.refuse_halt(std::slice::from_ref(transaction))).await?;
-        match self.settle(transaction, std::slice::from_ref(transaction), max_fee, wait).await? {
+        match self.settle(transaction, std::slice::from_ref(transaction), max_fee, wait, false).await? {
             Settled::Paid(paid) => Ok(paid),
             Settled::Defeated(winner) => Err(rejected(transaction.txid(), &winner)),
         }
     }
 
-    /// Sends one of several conflicting attempts until their outcome is proven.
+    /// Sends one of several conflicting attempts until their outcome is proven. A guess is given up at the first obstacle
+    /// that time alone does not cure, since its sender can find the cause more quickly.
     pub(crate) async fn settle(
         &self,
         transaction: &Transaction,
         attempts: &[Transaction],
         max_fee: Option<Amount>,
         wait: Duration,
+        is_guess: bool,
     ) -> Result<Settled, Error> {
         let mut state =
             Unsettled { reason: "the node did not answer in time".to_owned(), was_accepted: false, used_id: None };
         // Without a wait, a node that hangs has the timeout of a call, and the next one gets its chance.
         let limit = if wait.is_zero() { 2 * BUSY_TIMEOUT } else { wait.saturating_add(ANSWER_GRACE) };
-        let tries = Box::pin(self.resend(transaction, attempts, max_fee, wait, &mut state));
+        let tries = Box::pin(self.resend(transaction, attempts, max_fee, wait, is_guess, &mut state));
         match select(tries, self.host().sleep(limit)).await {
             Either::Left((Some(settled), _)) => return Ok(settled),
             Either::Left((None, _)) => {}
@@ -143,6 +145,7 @@ impl Chain {
         attempts: &[Transaction],
         max_fee: Option<Amount>,
         wait: Duration,
+        is_guess: bool,
         state: &mut Unsettled,
     ) -> Option<Settled> {
         let txid = transaction.txid();
@@ -173,6 +176,9 @@ impl Chain {
             };
             refusals += usize::from(!is_temporary && !state.was_accepted);
             state.reason = text;
+            if is_guess && !matches!(refusal, Some(Refusal::Busy { .. } | Refusal::Timeout { .. })) {
+                return None;
+            }
             if let Some(paid) = self.winner(attempts).await {
                 return Some(Settled::Paid(Paid { earlier: paid.txid != txid, ..paid }));
             }

@@ -161,7 +161,7 @@ pub fn for_unsigned(error: Error, wallet: &Wallet, order: &Order) -> Error {
 }
 
 /// Returns the error with which a payment's command ends. Scripts act on the exit code of the cause, and people on its hint.
-pub fn shown(PayFailure { error, cause }: PayFailure, output: Output) -> Error {
+pub fn shown(PayFailure { error, cause, .. }: PayFailure, output: Output) -> Error {
     let Some(cause) = cause else { return error };
     if cause.exit() != error.exit() {
         output.warn(&error.to_string());

@@ -131,7 +131,7 @@ pub fn choose(coins: &[Coin], target: Target<'_>) -> Result<Selection, Selection
 }
 
 /// Returns `first`, and then the other coins from the largest down.
-fn largest_after(first: Option<Coin>, others: &[Coin]) -> Vec<Coin> {
+pub(crate) fn largest_after(first: Option<Coin>, others: &[Coin]) -> Vec<Coin> {
     let mut sorted = others.to_vec();
     sorted.sort_by_key(|coin| (coin.burns, Reverse((coin.amount, coin.outpoint))));
     sorted.splice(..0, first);

@@ -9,7 +9,6 @@ use super::sign::fee_limit_of_all;
 use crate::Error;
 use crate::codec::from_hex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use timecoin_protocol::address::NetworkKind;
@@ -104,6 +103,13 @@ fn version_for(transactions: &[Transaction]) -> u32 {
     if transactions.iter().any(Transaction::has_entries) { VERSION_GROUPS } else { VERSION }
 }
 
+/// Returns keys in the order of a transaction's signers, and each once.
+pub(crate) fn sorted(mut keys: Vec<PublicKey>) -> Vec<PublicKey> {
+    keys.sort();
+    keys.dedup();
+    keys
+}
+
 impl Draft {
     /// Returns a draft for the network `genesis`, whose hash is `hash`.
     pub(crate) fn new(genesis: &Genesis, hash: GenesisHash, transactions: Vec<Transaction>, remarks: Remarks) -> Self {
@@ -140,8 +146,8 @@ impl Draft {
     /// Returns the keys whose signatures are missing or invalid. For a group with too few, these are all members that
     /// have not signed.
     #[must_use]
-    pub fn missing(&self) -> BTreeSet<PublicKey> {
-        let mut missing = BTreeSet::new();
+    pub fn missing(&self) -> Vec<PublicKey> {
+        let mut missing = Vec::new();
         for transaction in &self.transactions {
             let digest = spend_digest(&transaction.txid(), &self.genesis);
             for (signer, slots) in transaction.slots_by_signer() {
@@ -151,11 +157,11 @@ impl Draft {
                         missing.extend(entry.group().members().iter().filter(|key| entry.signature_of(key).is_none()));
                     }
                     (None, [signature]) if is_valid(signer, digest, *signature) => {}
-                    (None, _) => _ = missing.insert(*signer),
+                    (None, _) => missing.push(*signer),
                 }
             }
         }
-        missing
+        sorted(missing)
     }
 
     /// Returns whether any signature has been added.

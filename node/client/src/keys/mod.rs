@@ -6,6 +6,7 @@
 mod address;
 mod amount;
 mod build;
+mod coin_set;
 mod coins;
 mod draft;
 mod id_key;
@@ -28,7 +29,9 @@ pub use voucher::{Voucher, read_page_url};
 
 pub(crate) use address::OwnerSet;
 pub(crate) use build::check_target;
-pub(crate) use coins::{Target, choose_all, choose_with, inputs};
+pub(crate) use coin_set::CoinSet;
+pub(crate) use coins::{Target, choose_all, choose_with, inputs, largest_after};
+pub(crate) use draft::sorted;
 pub(crate) use draft::{OneOrder, Remarks, unsigned};
 pub(crate) use id_key::{PUBLISHED, has_id_coin, id_coins, shares_id};
 pub(crate) use phrase::{ACCOUNT, path_text};

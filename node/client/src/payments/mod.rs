@@ -10,5 +10,6 @@ pub(crate) mod payer;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) mod payroll;
 pub(crate) mod publication;
+mod queue;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) mod spreadsheet;

@@ -1,5 +1,6 @@
 //! Orders: the payees, memo and limits of a payment, before any coin is chosen.
 
+use crate::chain::history::has_split_change;
 use crate::chain::sending::{CANCEL_MEMO, is_cancellation};
 use crate::codec::digest;
 use crate::keys::{OneOrder, Payment};
@@ -250,7 +251,7 @@ impl Order {
         }
     }
 
-    /// Returns whether a transaction has this order's memo and outputs, and at most one more.
+    /// Returns whether a transaction has this order's memo and outputs, and at most change besides.
     pub(crate) fn is_paid_by(&self, body: &TransactionBody) -> bool {
         let is_equal = |paid: &&[Output]| sums(paid) == sums(&self.outputs);
         body.memo == self.memo && [&body.outputs, without_change(body)].iter().any(is_equal)
@@ -278,12 +279,13 @@ pub(crate) fn closing_key() -> String {
     digest(&"closing")
 }
 
-/// Returns the outputs of a transaction of the wallet, without the last if that returns to a payer.
+/// Returns the outputs of a transaction of the wallet, without the last or its pieces if that returns to a payer.
 pub(crate) fn without_change(body: &TransactionBody) -> &[Output] {
-    let is_signer = |owner: &Owner| body.signers.iter().any(|key| Owner::from(key) == *owner);
-    match body.outputs.split_last() {
-        Some((Output { lock: Lock::Address(last), .. }, others)) if is_signer(last) => others,
-        _ => &body.outputs,
+    let is_change = |last: &Output| body.signers.iter().any(|key| last.lock == Lock::Address(Owner::from(key)));
+    match body.outputs.as_slice() {
+        [first, .., last] if is_change(last) && has_split_change(body) => std::slice::from_ref(first),
+        [others @ .., last] if is_change(last) => others,
+        all => all,
     }
 }
 

@@ -28,7 +28,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
 /// Number of steps within which a process may be killed.
-const STEPS: u64 = 110;
+const STEPS: u64 = 160;
 
 /// The output of a command.
 struct Screen<'a> {

@@ -15,7 +15,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_testkit::Team;
 
 /// Number of steps within which a process may be killed.
-const STEPS: u64 = 30;
+const STEPS: u64 = 60;
 const WAIT: Duration = Duration::from_secs(3);
 
 /// One order, and the files that have been written for it.

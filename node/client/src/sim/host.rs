@@ -21,6 +21,15 @@ pub struct Process {
     first_node: usize,
     /// Its requests for the money of several addresses.
     pub surveys: Arc<Mutex<Vec<String>>>,
+    counts: Arc<Mutex<Counts>>,
+}
+
+/// The work of a process.
+#[derive(Debug, Default)]
+pub struct Counts {
+    pub posts: usize,
+    pub appends: usize,
+    pub bytes_read: usize,
 }
 
 impl fmt::Debug for Process {
@@ -37,7 +46,12 @@ impl Process {
         let count = state.nodes.len() as u64;
         let first_node = if state.is_calm { 0 } else { state.below(count) as usize };
         let steps = Arc::new(AtomicI64::new(steps));
-        Self { world: world.clone(), steps, first_node, surveys: Arc::default() }
+        Self { world: world.clone(), steps, first_node, surveys: Arc::default(), counts: Arc::default() }
+    }
+
+    /// Returns the work since the last call.
+    pub fn take_counts(&self) -> Counts {
+        std::mem::take(&mut self.counts.lock().unwrap())
     }
 
     pub fn killed_after(self, steps: u64) -> Self {
@@ -114,6 +128,7 @@ impl Host for Process {
                 std::future::pending::<()>().await;
             }
             let node = (self.first_node + node) % self.world.state().nodes.len();
+            self.counts.lock().unwrap().posts += 1;
             if request.contains("sumbalances") {
                 self.surveys.lock().unwrap().push(request.clone());
             }
@@ -130,7 +145,13 @@ impl Host for Process {
     }
 
     fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>> {
-        self.storage(|| self.world.state().files.get(&file).cloned())
+        self.read_from(file, 0)
+    }
+
+    fn read_from(&self, file: PathBuf, offset: usize) -> Task<'static, Result<Option<String>, Error>> {
+        let text = self.world.state().files.get(&file).map(|text| text.get(offset..).unwrap_or_default().to_owned());
+        self.counts.lock().unwrap().bytes_read += text.as_ref().map_or(0, String::len);
+        self.storage(|| text)
     }
 
     fn write(&self, file: PathBuf, text: String) -> Task<'static, Result<(), Error>> {
@@ -173,7 +194,7 @@ impl Host for Process {
 
     fn sleep(&self, duration: Duration) -> Task<'static, ()> {
         // Timers are late, which also keeps polling cheap.
-        Box::pin(self.world.sleep_ms(duration.as_millis() as u64 + self.world.below(100)))
+        Box::pin(self.world.sleep_ms(duration.as_millis().min(u32::MAX.into()) as u64 + self.world.below(100)))
     }
 
     fn random(&self) -> u64 {
@@ -192,6 +213,7 @@ impl Claim for Claimed {
         let world = &self.process.world;
         let append =
             |text: &str| world.state().files.get_mut(&self.file).into_iter().for_each(|content| *content += text);
+        self.process.counts.lock().unwrap().appends += 1;
         let was_alive = !self.process.is_dead();
         let appended = self.process.storage(|| append(&text));
         if was_alive && self.process.is_dead() {

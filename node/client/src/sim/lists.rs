@@ -27,7 +27,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 
 /// Number of steps within which a process may be killed.
-const STEPS: u64 = 300;
+const STEPS: u64 = 450;
 pub const ID: &str = "wages";
 
 /// The payee, amount and memo of a row.

@@ -8,7 +8,8 @@
 //! that no request or wallet is wrongly called unpaid or empty, and that all income is reported.
 //! Each seed then runs [`copies`], in which the wallet has backups and copies, every second one their [`lists`], and
 //! each one [`stake`], in which the wallet bonds and is slashed. Every fourth goes on with [`restores`], in which a
-//! large wallet is restored without its old blocks, and every fourth ends with the half-signed drafts of [`groups`].
+//! large wallet is restored without its old blocks, and every fourth with the half-signed drafts of [`groups`], and
+//! every second ends with a [`crowd`] of calls at once.
 //!
 //! A third of the seeds have id coins from the genesis on, a third never, and a third get them during the run.
 //!
@@ -24,6 +25,7 @@
 //! `WALLET_SAFEGUARDS=Salt,IdCoin` limits the mutation test to those rules.
 
 mod copies;
+mod crowd;
 mod groups;
 mod host;
 mod ledger;
@@ -35,6 +37,7 @@ mod restores;
 mod scenario;
 mod scripted;
 mod scripted_files;
+mod scripted_open;
 mod shop;
 mod stake;
 mod world;
@@ -121,6 +124,8 @@ fn seeds() {
             "slashing-reversed",
             "withdrawal-from-other",
             "final and forgotten",
+            "call dropped",
+            "change split",
         ];
         assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");
     }
@@ -167,8 +172,18 @@ fn a_seed_always_runs_the_same_way() {
 #[test]
 fn the_core_does_no_io() {
     fn check(path: &std::path::Path) {
-        let outside =
-            ["cli", "platform", "system", "sim", "files.rs", "keyfile.rs", "keystore.rs", "private_file.rs", "main.rs"];
+        let outside = [
+            "cli",
+            "platform",
+            "system",
+            "sim",
+            "files.rs",
+            "keyfile.rs",
+            "keystore.rs",
+            "private_file.rs",
+            "main.rs",
+            "neighbours.rs",
+        ];
         if outside.iter().any(|name| path.ends_with(name)) {
         } else if path.is_dir() {
             path.read_dir().unwrap().for_each(|entry| check(&entry.unwrap().path()));

@@ -16,7 +16,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 
 /// Number of steps within which a paying process may be killed.
-const STEPS: u64 = 45;
+const STEPS: u64 = 90;
 /// The amount of the payment that is refunded.
 pub const REFUNDABLE: u64 = 10 * TIME;
 

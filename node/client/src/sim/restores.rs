@@ -29,7 +29,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::TransactionBody;
 
 /// Number of steps within which a process may be killed.
-const STEPS: u64 = 40;
+const STEPS: u64 = 60;
 const PAYEE: Owner = Owner([9; 20]);
 const PAYOUT_UNITS: u64 = TIME / 10;
 

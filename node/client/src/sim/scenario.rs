@@ -76,6 +76,9 @@ pub fn run_within(scope: Scope, seed: u64) -> Outcome {
         if world.one_in(4) {
             Box::pin(super::groups::run(&world)).await;
         }
+        if world.one_in(2) {
+            Box::pin(super::crowd::run(&world)).await;
+        }
     }));
     let mut state = world.state();
     Outcome { violation: state.violation.take(), events: std::mem::take(&mut state.events) }

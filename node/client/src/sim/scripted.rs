@@ -75,7 +75,7 @@ fn a_payment_that_is_sent_again_after_a_kill_at_any_step_counts_as_earlier() {
             shown.is_some() && sent == shown
         })
     };
-    assert!((0..30).filter(is_resent).count() > 1);
+    assert!((0..90).filter(is_resent).count() > 1);
 }
 
 /// The retry named only its own attempt, and so advised repeats that another refund blocked for ever.

@@ -5,8 +5,9 @@ use super::node::Node;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 use timecoin_protocol::transaction::Output;
 
 /// The date at which each run begins, in milliseconds since 1970 UTC.
@@ -91,6 +92,15 @@ impl State {
     }
 }
 
+#[derive(Default)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
 #[derive(Clone)]
 pub struct World(Arc<Mutex<State>>);
 
@@ -144,7 +154,13 @@ impl World {
     /// Runs a future until it ends, or until the first violation.
     pub fn run(&self, future: impl Future<Output = ()>) {
         let mut future = pin!(future);
-        while future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+        let woken = Arc::new(Woken::default());
+        let waker = Waker::from(Arc::clone(&woken));
+        while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+            // A call has passed its turn to another one, which takes no time.
+            if woken.0.swap(false, Ordering::Relaxed) {
+                continue;
+            }
             let mut state = self.state();
             let wake_ms = std::mem::replace(&mut state.wake_ms, u64::MAX);
             state.check(wake_ms < 36_000_000, || "the run does not end".to_owned());

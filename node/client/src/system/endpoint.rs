@@ -24,6 +24,8 @@ const CALLS_MAX: usize = 4_096;
 const NOTIFICATIONS_MAX: usize = 65_536;
 /// Maximum response size in bytes, enough for the history or outputs of a busy address.
 const ANSWER_BYTES_MAX: u32 = 64 * 1024 * 1024;
+/// Number of connections that stay open. Each payment under way has one, and a new one would cost it a round trip.
+const IDLE_MAX: usize = 128;
 
 /// Root certificates of the system, or of `SSL_CERT_FILE`. If there are none, Mozilla's are used.
 static ROOTS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
@@ -65,7 +67,8 @@ pub(super) struct Endpoint {
 }
 
 fn agent(proxy: Option<Proxy>, tls: TlsConfig) -> Agent {
-    Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false).tls_config(tls).build().into()
+    let config = Agent::config_builder().proxy(proxy).max_redirects(0).http_status_as_error(false).tls_config(tls);
+    config.max_idle_connections(IDLE_MAX).max_idle_connections_per_host(IDLE_MAX).build().into()
 }
 
 /// Returns the delay in `Retry-After`, which holds seconds or a date.

@@ -109,6 +109,10 @@ impl Host for System {
         self.storage.read(file)
     }
 
+    fn read_from(&self, file: PathBuf, offset: usize) -> Task<'static, Result<Option<String>, Error>> {
+        self.storage.read_from(file, offset)
+    }
+
     fn write(&self, file: PathBuf, text: String) -> Task<'static, Result<(), Error>> {
         self.storage.write(file, text)
     }

@@ -10,9 +10,9 @@ use crate::text::{decode, read_bytes_within};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind, Seek, Write};
+use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
+use std::mem::take;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak, mpsc};
 use tokio::sync::oneshot;
 use zeroize::Zeroizing;
@@ -20,11 +20,16 @@ use zeroize::Zeroizing;
 /// Size of the largest file, in bytes. That holds the rows of the longest list.
 const FILE_BYTES_MAX: usize = 256 << 20;
 
+/// Number of files that are remembered as linked.
+const LINKED_MAX: usize = 64;
+
 type Job = Box<dyn FnOnce() + Send>;
 
 thread_local! {
     /// The files that this storage thread has claimed.
     static CLAIMS: RefCell<BTreeMap<PathBuf, Weak<Locked>>> = RefCell::default();
+    /// The last files to which it has appended. Their entries in their directories are durable.
+    static LINKED: RefCell<Vec<PathBuf>> = RefCell::default();
 }
 
 /// The queue of the storage thread, which starts with its first job.
@@ -43,8 +48,6 @@ struct Claimed {
 #[derive(Debug)]
 struct Locked {
     file: File,
-    /// Whether the file's entry in its directory is known to be durable.
-    is_linked: AtomicBool,
 }
 
 impl Drop for Locked {
@@ -63,12 +66,13 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 /// Reads a file. SMB mounts serve a locked file only through the descriptor that holds the lock.
-fn read_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
-    read_bytes_within(File::open(path)?, FILE_BYTES_MAX).or_else(|error| {
-        let locked = CLAIMS.with_borrow(|claims| claims.get(path)?.upgrade()).ok_or(error)?;
-        (&locked.file).rewind()?;
-        read_bytes_within(&locked.file, FILE_BYTES_MAX)
-    })
+fn read_file(path: &Path, offset: usize) -> io::Result<Zeroizing<Vec<u8>>> {
+    let read = |mut file: &File| {
+        file.seek(SeekFrom::Start(offset as u64))?;
+        read_bytes_within(file, FILE_BYTES_MAX)
+    };
+    read(&File::open(path)?)
+        .or_else(|error| read(&CLAIMS.with_borrow(|claims| claims.get(path)?.upgrade()).ok_or(error)?.file))
 }
 
 /// Creates a private directory with its parents, and makes their entries durable.
@@ -78,6 +82,19 @@ fn create_directory(directory: &Path) -> Result<(), Error> {
     let created = if new.is_empty() { Ok(()) } else { create_private_directory(directory) };
     let synced = created.and_then(|()| new.iter().try_for_each(|path| sync_directory(directory_of(path))));
     synced.map_err(Error::io("create", directory))
+}
+
+/// Makes a file's entry in its directory durable, unless that is known. Its creator may have been killed before doing so.
+fn link(path: &Path, file: &File) -> io::Result<()> {
+    LINKED.with_borrow_mut(|linked| {
+        // An empty file may be a new one with an old name.
+        if file.metadata()?.len() == 0 || !linked.iter().any(|known| known == path) {
+            sync_directory(directory_of(path))?;
+            linked.truncate(LINKED_MAX);
+            linked.insert(0, path.to_owned());
+        }
+        Ok(())
+    })
 }
 
 impl Storage {
@@ -104,14 +121,19 @@ impl Storage {
     }
 
     pub(super) fn read(&self, file: PathBuf) -> Task<'static, Result<Option<String>, Error>> {
-        self.run(file, |path| {
+        self.read_from(file, 0)
+    }
+
+    pub(super) fn read_from(&self, file: PathBuf, offset: usize) -> Task<'static, Result<Option<String>, Error>> {
+        self.run(file, move |path| {
             let unreadable = |source| PrivateFileError::Io { action: "read", path: path.to_owned(), source };
-            let bytes = if_present(read_file(path)).map_err(unreadable)?;
+            let bytes = if_present(read_file(path, offset)).map_err(unreadable)?;
             // A crash may leave any bytes at the end of a record.
             let text = |bytes: &[u8]| {
-                decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |text| text.to_string())
+                decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |mut text| take(&mut *text))
             };
-            Ok(bytes.map(|bytes| text(&bytes)))
+            // These files hold no secret, so their buffers are not wiped.
+            Ok(bytes.map(|mut bytes| text(&take(&mut *bytes))))
         })
     }
 
@@ -151,7 +173,7 @@ impl Storage {
                 }
             }
             let file = if_present(claim(path)).map_err(Error::io("lock", path))?.flatten();
-            let locked = file.map(|file| Arc::new(Locked { file, is_linked: AtomicBool::new(false) }));
+            let locked = file.map(|file| Arc::new(Locked { file }));
             CLAIMS.with_borrow_mut(|claims| {
                 claims.retain(|_, claim| claim.strong_count() > 0);
                 claims.extend(locked.as_ref().map(|locked| (path.to_owned(), Arc::downgrade(locked))));
@@ -165,14 +187,10 @@ impl Claim for Claimed {
     fn append(&self, text: String) -> Task<'static, Result<(), Error>> {
         let locked = self.file.clone();
         self.storage.run(self.path.clone(), move |path| {
-            let append = |Locked { file, is_linked }: &Locked| {
+            let append = |Locked { file }: &Locked| {
+                link(path, file)?;
                 (&*file).write_all(text.as_bytes())?;
-                file.sync_data()?;
-                if !is_linked.load(Ordering::Relaxed) {
-                    sync_directory(directory_of(path))?;
-                    is_linked.store(true, Ordering::Relaxed);
-                }
-                Ok(())
+                file.sync_data()
             };
             locked.as_deref().map_or(Ok(()), append).map_err(Error::io("write", path))
         })

@@ -69,11 +69,15 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
         _ => UTF_8,
     };
     let (text, _, is_malformed) = unmarked.decode(bytes);
-    let text = Zeroizing::new(text.into_owned());
+    let mut text = Zeroizing::new(text.into_owned());
     if is_malformed {
         return Err(io::Error::new(ErrorKind::InvalidData, "it is not Unicode text; save it as UTF-8"));
     }
-    Ok(Zeroizing::new(text.trim_start_matches('\u{feff}').replace("\r\n", "\n")))
+    // Each payment reads parts of an index, and copying and wiping those would slow it.
+    if text.starts_with('\u{feff}') || text.as_bytes().contains(&b'\r') {
+        text = Zeroizing::new(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"));
+    }
+    Ok(text)
 }
 
 /// Cleans a path as [`clean_text`] does, and expands a leading `~` or `$HOME`.

@@ -37,6 +37,12 @@ pub fn printable(text: &str) -> String {
     text.replace(is_steering, " ")
 }
 
+/// Returns a user's text in quotation marks. `{:?}` also escapes invisible characters, but its tables of Unicode would add
+/// 3 kB to the module that browsers load.
+pub(crate) fn in_quotes(text: &str) -> String {
+    if cfg!(target_family = "wasm") { format!("\"{}\"", printable(text)) } else { format!("{text:?}") }
+}
+
 /// Returns a word as it must be typed in a shell.
 #[cfg(not(target_family = "wasm"))]
 pub fn quoted(word: &str) -> String {

@@ -184,7 +184,7 @@ fn before_rule_set_4_the_money_is_frozen_and_every_command_says_so() {
     for line in ["send PAYEE 1 --unsigned pay.json", "unbond --unsigned pay.json"] {
         team(&net, line).fails_with("rule set 4");
     }
-    assert_eq!(net.records(), [] as [std::path::PathBuf; 0]);
+    assert_eq!(net.records(), Vec::new());
 
     let coin = &net.call("listunspent", json!([address]))[0];
     let inputs = json!([{"txid": coin["txid"], "vout": coin["vout"]}]);

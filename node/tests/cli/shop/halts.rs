@@ -94,7 +94,7 @@ fn a_third_of_the_weight_is_bonded_for_a_new_key_only_through_its_node_v_8() {
         assert!(refusal.to_string().contains(HALT), "{refusal}");
     });
     assert_nothing_sent(&net);
-    assert_eq!(net.records(), [] as [std::path::PathBuf; 0]);
+    assert_eq!(net.records(), Vec::new());
 
     let port = Port::reserve();
     let mut timed = net.timed(2);

@@ -237,7 +237,7 @@ fn a_list_is_stopped_between_two_parts() {
     let net = with_list(600);
     net.cli(&format!("{PAY} --wait 1 --rpc {}", failing_after(&net, 1))).fails_with("may still become final");
     // The refusing node has kept nothing, so this is the state after a kill before the second part.
-    net.records().iter().for_each(|record| std::fs::remove_file(record).unwrap());
+    net.records().iter().for_each(|record| record.replace(None));
     assert!(net.cli("unfinished").first_line().starts_with("list wages: 200 of 600 rows"));
     net.cli("cancel --id wages").fails_with("too late for 200 of the 600 rows");
     assert_eq!(net.cli("unfinished").ok().out.trim(), "no unfinished payments");

@@ -273,13 +273,36 @@ impl Net {
         (node, port, options)
     }
 
-    /// Returns the records of unfinished payments in all state directories.
-    pub fn records(&self) -> Vec<PathBuf> {
-        let (mut records, mut places) = (Vec::new(), vec![self.home.path().to_owned()]);
+    /// Returns the current log of each journal in all state directories.
+    pub fn logs(&self) -> Vec<PathBuf> {
+        let (mut logs, mut places) = (Vec::new(), vec![self.home.path().to_owned()]);
         while let Some(place) = places.pop() {
             let inside = place.read_dir().into_iter().flatten().map(|entry| entry.unwrap().path());
-            if place.ends_with("open") { &mut records } else { &mut places }
-                .extend(inside.filter(|path| !path.ends_with("net")));
+            if place.ends_with("entries") {
+                logs.extend(inside.max_by_key(|path| path.file_name().unwrap().to_str().unwrap().parse::<u64>().ok()));
+            } else {
+                places.extend(inside.filter(|path| !path.ends_with("net")));
+            }
+        }
+        logs
+    }
+
+    /// Returns the records of unfinished payments in all state directories.
+    pub fn records(&self) -> Vec<Record> {
+        let mut records = Vec::new();
+        for log in self.logs() {
+            let mut entries = serde_json::Map::new();
+            let text = std::fs::read_to_string(&log).unwrap();
+            text.lines()
+                .filter_map(|line| serde_json::from_str(line).ok())
+                .for_each(|mut line| entries.append(&mut line));
+            for (name, text) in entries.iter().filter(|(name, _)| name.starts_with("open/")) {
+                records.extend(text.as_str().map(|text| Record {
+                    log: log.clone(),
+                    name: name.clone(),
+                    text: text.into(),
+                }));
+            }
         }
         records
     }
@@ -287,10 +310,32 @@ impl Net {
     /// Moves the last try of each unfinished payment into the past.
     pub fn age_payments(&self, days: u64) {
         for record in self.records() {
-            let text = std::fs::read_to_string(&record).unwrap();
-            let mut facts: Value = text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap();
+            let mut facts: Value = record.text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap();
             facts["tried_ms"] = json!(facts["tried_ms"].as_u64().unwrap() - days * 86_400_000);
-            std::fs::write(record, format!("{text}\n{facts}")).unwrap();
+            record.replace(Some(&format!("{}\n{facts}", record.text)));
         }
+    }
+}
+
+/// The entry of an unfinished payment in a journal's log.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Record {
+    log: PathBuf,
+    name: String,
+    pub text: String,
+}
+
+impl Record {
+    pub fn replace(&self, text: Option<&str>) {
+        let lines = std::fs::read_to_string(&self.log).unwrap();
+        std::fs::write(&self.log, format!("{lines}\n{}", json!({&self.name: text}))).unwrap();
+    }
+
+    /// Moves it into a file, as versions up to 0.7.0 kept it.
+    pub fn move_to_file(&self) -> PathBuf {
+        let file = self.log.ancestors().nth(2).unwrap().join("open/old.record");
+        std::fs::write(&file, &self.text).unwrap();
+        self.replace(None);
+        file
     }
 }

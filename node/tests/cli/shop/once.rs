@@ -37,7 +37,7 @@ fn a_damaged_record_stops_payments_and_one_with_other_line_ends_is_read() {
     let line = format!("{} send {} 5 --id a", by(ANN), net.address(SHOP));
     net.cli(&format!("{line} --wait 0 --rpc {}", two_faced(&net))).fails_with("may still become final");
     net.await_empty_pool();
-    let record = net.records().remove(0);
+    let record = net.records()[0].move_to_file();
     let text = std::fs::read_to_string(&record).unwrap();
     for length in [0, 20, text.len() - 1] {
         std::fs::write(&record, &text[..length]).unwrap();
@@ -49,7 +49,7 @@ fn a_damaged_record_stops_payments_and_one_with_other_line_ends_is_read() {
     assert_eq!(net.money(&net.address(SHOP)), 5 * TIME);
 
     net.cli(&format!("{line}b --wait 0 --rpc {}", hoarder(&net).0)).fails_with("may still become final");
-    let record = net.records().remove(0);
+    let record = net.records()[0].move_to_file();
     std::fs::write(&record, "").unwrap();
     net.cli(&format!("{} history", by(ANN))).ok();
     std::fs::remove_file(record).unwrap();
@@ -73,7 +73,22 @@ fn damaged_files_of_a_paid_id_and_of_the_network_name_their_remedies() {
     std::fs::remove_file(trust).unwrap();
     assert_eq!(net.cli(&format!("{line} --genesis {}", net.genesis.hash())).first_line(), txid);
 
-    let id = only("id-*");
+    let log = net.logs().into_iter().find(|log| log.starts_with(net.path(".timecoin/wallet.json.state"))).unwrap();
+    let whole = std::fs::read_to_string(&log).unwrap();
+    std::fs::write(&log, whole.replacen("open/", "\n", 1)).unwrap();
+    net.cli(&line).fails_with("restore the whole state directory from a backup, or move it away");
+    assert!(net.cli("history").ok().out.contains(&txid));
+    std::fs::write(&log, whole.replace('\n', "\r\n")).unwrap();
+    assert_eq!(net.cli(&line).first_line(), txid);
+    std::fs::rename(net.path(".timecoin/wallet.json.state"), net.path("moved")).unwrap();
+    assert_eq!(net.cli(&line).first_line(), txid);
+
+    // Versions up to 0.7.0 had a file for each paid id.
+    let name = format!("done/id-{}", whole.split("done/id-").nth(1).unwrap().split('"').next().unwrap());
+    let id = log.ancestors().nth(2).unwrap().join(name);
+    std::fs::remove_dir_all(log.ancestors().nth(2).unwrap()).unwrap();
+    std::fs::create_dir_all(id.parent().unwrap()).unwrap();
+    std::fs::write(&id, "{").unwrap();
     net.cli(&line).fails_with("this order was paid");
     assert!(net.cli("history").ok().out.contains(&txid));
     std::fs::remove_file(id).unwrap();

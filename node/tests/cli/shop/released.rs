@@ -167,3 +167,18 @@ fn ids_lists_and_drafts_with_id_coins_continue() {
     assert_eq!(cli("public", "unfinished").first_line(), "no unfinished payments");
     assert_eq!(before - balance(), 7_515_000_000 + 6_029_584);
 }
+
+/// The journal has 861 ids in full logs, a split index and the current log, and a draft. The network starts from its
+/// genesis, so only the journal can know them.
+#[test]
+fn a_journal_of_many_logs_continues() {
+    let home = unpack(include_bytes!("../../data/wallet-with-log.tar.zst"));
+    let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
+    let wallet = "--mnemonic-file net/mnemonic.txt --state-dir state";
+    let cli = |line: &str| run(&mut client(home.path(), &node, &format!("{wallet} {line}"))).ok().out;
+    let stored = std::fs::read_to_string(home.path().join("txids.txt")).unwrap();
+    for (id, txid) in stored.lines().map(|line| line.split_once(' ').unwrap()) {
+        assert!(cli(&format!("status --id {id}")).contains(txid), "{id}");
+    }
+    assert!(cli("unfinished").contains("drafted"));
+}

@@ -62,7 +62,12 @@ fn a_node_can_neither_call_an_id_paid_nor_get_it_paid_twice() {
         })
     };
     let claims = answering(json!({"status": "committed", "spender": &other[..40], "txid": other, "height": 1}));
-    for line in [format!("send {shop} 5 --id x"), "status --id x".to_owned(), "cancel --id x --force".to_owned()] {
+    // With remembered coins, the payment would not ask about its id.
+    for line in [
+        format!("send {shop} 5 --id x --state-dir new"),
+        "status --id x".to_owned(),
+        "cancel --id x --force".to_owned(),
+    ] {
         assert_eq!(ann(&format!("{line} --rpc {claims}")).code, 7, "{line}");
     }
     let denies = answering(json!(null));

@@ -119,7 +119,7 @@ impl Chain {
         let differs_from_date = cutoff.from_ms < dated.from_ms || !cutoff.earlier.is_empty();
         if differs_from_date && let Some(directory) = &self.cutoffs.directory {
             // A failure is ignored, since a later process can fall back on the date.
-            let _ = self.host().write(directory.join(&name), json!(cutoff).to_string()).await;
+            let _ = self.host().write(directory.join(&name), crate::json::text(&json!(cutoff))).await;
         }
         let mut memory = self.cutoffs.memory();
         if memory.len() >= REMEMBERED_MAX {

@@ -6,6 +6,9 @@ use serde::{Serialize, Serializer};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::transaction::{Lock, Output, TransactionBody};
 
+/// Largest difference between pieces of change. The last takes the remainder, and gives the salt of a fee.
+const PIECES_DIFFER_UNITS_MAX: u64 = 10_000;
+
 /// The reason why money has moved. Bonded and unbonding money counts as its owner's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -95,6 +98,16 @@ impl Movement {
     }
 }
 
+/// Returns whether a transaction has one payee, and then change in pieces. Those have one lock and nearly one amount,
+/// which the rows of a list and its change practically never have.
+pub(crate) fn has_split_change(body: &TransactionBody) -> bool {
+    let [_, pieces @ .., last] = body.outputs.as_slice() else { return false };
+    let is_like_last = |piece: &Output| {
+        piece.lock == last.lock && piece.amount.units().abs_diff(last.amount.units()) <= PIECES_DIFFER_UNITS_MAX
+    };
+    !pieces.is_empty() && pieces.iter().all(is_like_last)
+}
+
 /// Returns the outputs that concern a set of addresses, in order. `is_paying` says whether the set has made the
 /// transaction.
 ///
@@ -107,10 +120,11 @@ pub(crate) fn classify(
     let signers: Vec<Owner> = body.signers.iter().map(Owner::from).collect();
     let last = body.outputs.last().map(|output| output.lock.owner());
     let ends_in_change = body.outputs.len() > 1 && last.is_some_and(|last| signers.contains(last) || is_own(last));
+    let first_change = if has_split_change(body) { 2 } else { body.outputs.len() };
     let mut kinds = Vec::new();
     for (number, output) in (1..).zip(&body.outputs) {
         let owner = output.lock.owner();
-        let is_change = if ends_in_change { number == body.outputs.len() } else { signers.contains(owner) };
+        let is_change = if ends_in_change { number >= first_change } else { signers.contains(owner) };
         let kind = match (output.lock, is_paying, is_own(owner)) {
             (_, false, false) => continue,
             (Lock::Address(_), false, true) if signers.is_empty() => Kind::Reward,

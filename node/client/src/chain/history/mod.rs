@@ -24,8 +24,8 @@ pub(crate) use cells::{is_spoiled, text_cell};
 pub(crate) use csv::Csv;
 pub(crate) use cutoff::{CLOCK_SLACK_MS, Cutoff, Cutoffs};
 pub use entry::{Booking, Entry, Payee};
-pub(crate) use kinds::classify;
 pub use kinds::{Kind, Movement};
+pub(crate) use kinds::{classify, has_split_change};
 pub(crate) use listing::{Listing, Query};
 pub(crate) use sightings::{Sighting, Sightings};
 #[cfg(not(target_family = "wasm"))]

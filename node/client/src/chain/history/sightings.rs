@@ -42,23 +42,26 @@ impl Sightings {
         // A body is cheaper than a receipt.
         let unread = unknown(|entry| entry.listed_memo.is_none() || !entry.is_final());
         let unread: Vec<Txid> = unread.iter().map(|entry| entry.txid).collect();
+        // The same type as `known` keeps the WebAssembly module smaller. The dates follow below.
         let mut found = BTreeMap::new();
+        let undated = |txid, body, proven| Some(Sighting { txid, body, proven, time_ms: 0 });
         for (txid, body) in unread.iter().zip(chain.bodies(&unread, Presence::Expected).await?) {
             match body {
                 Ok(body) if body.memo != memo => drop(self.known().insert(*txid, None)),
-                Ok(body) => drop(found.insert(*txid, (body, None))),
+                Ok(body) => drop(found.insert(*txid, undated(*txid, body, None))),
                 // It may have left the pool. If it is final, its receipt is asked for.
                 Err(_) => {}
             }
         }
         let finals = unknown(Entry::is_final);
         for (body, proven) in chain.prove_listed(&finals).await? {
-            found.insert(proven.txid, (body, Some(proven)));
+            found.insert(proven.txid, undated(proven.txid, body, Some(proven)));
         }
         let mut known = self.known();
         let mut sightings = Vec::new();
         for entry in entries.iter().rev() {
-            let Some((body, proven)) = found.get(&entry.txid).filter(|(body, _)| body.memo == memo).cloned() else {
+            let seen = found.get(&entry.txid).cloned().flatten();
+            let Some(Sighting { body, proven, .. }) = seen.filter(|seen| seen.body.memo == memo) else {
                 sightings.extend(known.get(&entry.txid).cloned().flatten());
                 continue;
             };

@@ -70,7 +70,7 @@ impl<'a, F: Future<Output = Result<(), Declined>>, R: FnMut(Incoming) -> F, N: F
                     (self.note)(&format!(
                         "{txid} was not accepted: {reason}; next try in {seconds} s, kept in {place}"
                     ));
-                    self.host.write(file.clone(), json!(Refused { reason, payment }).to_string()).await?;
+                    self.host.write(file.clone(), crate::json::text(&json!(Refused { reason, payment }))).await?;
                     self.due.push(Reverse((self.host.uptime() + pause, file, tries.saturating_add(1))));
                     return Ok(());
                 }

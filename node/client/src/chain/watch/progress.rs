@@ -148,10 +148,10 @@ impl Progress {
             let name = format!("{:016x}", host.random());
             let segment =
                 Segment { reported: std::mem::take(&mut self.reported), earlier: self.earlier.replace(name.clone()) };
-            host.write(self.files.segments.join(name), json!(segment).to_string()).await?;
+            host.write(self.files.segments.join(name), crate::json::text(&json!(segment))).await?;
             self.in_segments.extend(segment.reported);
         }
-        host.write(self.files.head.clone(), json!(self).to_string()).await?;
+        host.write(self.files.head.clone(), crate::json::text(&json!(self))).await?;
         if is_compacting {
             for name in host.list(self.files.segments.clone()).await? {
                 if Some(&name) != self.earlier.as_ref() {

@@ -8,7 +8,6 @@ use crate::chain::balance_cache::FEW_ADDRESSES;
 use crate::chain::history::{Entry, Extent, Kind, Listing, Query, classify, payers};
 use crate::keys::{OwnerSet, format_time};
 use crate::{Chain, Error};
-use std::collections::BTreeMap;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::TransactionBody;
@@ -26,8 +25,8 @@ const POOL_FIRST: usize = 16;
 /// The money that a transaction brings to a wallet's addresses.
 #[derive(Default)]
 struct Arrivals {
-    /// The sum of the payments to each address. Change is never income.
-    sums: BTreeMap<Owner, Amount>,
+    /// The sum of the payments to each address, in the order of the addresses. Change is never income.
+    sums: Vec<(Owner, Amount)>,
     /// Stake, with the word for its state. It can still be slashed, so a shop must not credit it like a payment.
     stakes: Vec<(Owner, Amount, &'static str)>,
     /// Whether the wallet has signed the transaction.
@@ -42,8 +41,11 @@ impl Arrivals {
             let owner = *output.lock.owner();
             match kind {
                 Kind::Income | Kind::Reward | Kind::Internal => {
-                    let sum = found.sums.entry(owner).or_default();
-                    *sum = Amount(sum.units().saturating_add(output.amount.units()));
+                    let at = found.sums.partition_point(|(other, _)| *other < owner);
+                    match found.sums.get_mut(at).filter(|(other, _)| *other == owner) {
+                        Some((_, sum)) => *sum = Amount(sum.units().saturating_add(output.amount.units())),
+                        None => found.sums.insert(at, (owner, output.amount)),
+                    }
                 }
                 Kind::Bond | Kind::BondFromOther => found.stakes.push((owner, output.amount, "bonded")),
                 Kind::Withdrawal | Kind::WithdrawalFromOther => found.stakes.push((owner, output.amount, "unbonding")),
@@ -275,7 +277,9 @@ mod tests {
                 signers: signers.iter().map(|number| key(1, *number).public()).collect(),
             };
             let Arrivals { sums, is_internal, .. } = Arrivals::of(&body, &OwnerSet::of(&[owner(1), owner(2)]));
-            assert_eq!(sums, expected.iter().map(|to| (owner(*to), Amount(5))).collect(), "{signers:?} {payees:?}");
+            let mut expected = Vec::from_iter(expected.iter().map(|to| (owner(*to), Amount(5))));
+            expected.sort();
+            assert_eq!(sums, expected, "{signers:?} {payees:?}");
             assert_eq!(is_internal, signers != [9]);
         }
     }

@@ -1,16 +1,17 @@
 //! The ids of a journal: the transactions that have used them, and the traces of their tries.
 
-use super::{Journal, Open, Record, record};
+use super::log::{DONE, Entries, below};
+use super::{Journal, Open, Record, done, record};
 use crate::chain::history::memo_text;
 use crate::codec::{digest, from_hex};
 use crate::error::PAID_CONTENT;
 use crate::keys::has_id_coin;
 use crate::{Error, Paid};
-use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+#[cfg(not(target_family = "wasm"))]
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
@@ -25,7 +26,7 @@ const TRIED: &str = ".tried";
 const NAMED_ROWS: &str = "named-rows";
 const PUBLISHED: &str = "published";
 
-/// The file of a transaction that has used an id.
+/// The entry of a transaction that has used an id.
 #[derive(Serialize, Deserialize)]
 pub(super) struct PaidId {
     pub(super) id: String,
@@ -62,6 +63,20 @@ pub(super) fn is_parts(name: &str) -> bool {
     name.ends_with(PARTS)
 }
 
+/// Returns whether a name in `done/` is that of a directory.
+pub(super) fn is_directory(name: &str) -> bool {
+    name.contains('.') && !name.ends_with(TRIED) || name.starts_with("memo-") || name == NAMED_ROWS
+}
+
+/// Adds the attempts of an id that is about to be forgotten to some changes, unless its coin rules them out later.
+pub(super) fn keep_attempts(record: &Record, entries: &mut Entries) {
+    let Some(name) = record.facts.id.as_deref().filter(|_| !record.is_foreign).map(id_name) else { return };
+    done(entries, &format!("{name}{TRIED}"), "");
+    for attempt in record.live().iter().filter(|attempt| !has_id_coin(&attempt.body)) {
+        done(entries, &format!("{name}{FORGOTTEN}/{}", attempt.txid()), &hex::encode(encode(attempt)));
+    }
+}
+
 fn parse(path: &Path, text: &str, is_foreign: bool) -> Result<IdPayment, Error> {
     let payment = crate::json::parse(text).and_then(|PaidId { id, key, body, proof }| {
         Some(IdPayment { id, key, paid: Paid::earlier(from_hex(&body)?, proof.into()), is_foreign })
@@ -72,45 +87,51 @@ fn parse(path: &Path, text: &str, is_foreign: bool) -> Result<IdPayment, Error> 
 impl Journal {
     /// Records the proven transaction that has used an id, or one of the parts of a list.
     pub(crate) async fn close_id(&self, id: &str, key: &str, paid: &Paid, is_part: bool) -> Result<(), Error> {
+        let mut entries = Entries::new();
+        self.closing(id, key, paid, is_part, &mut entries).await?;
+        self.log.change(entries).await
+    }
+
+    /// Adds the entries of [`close_id`](Self::close_id) to some changes.
+    pub(super) async fn closing(
+        &self,
+        id: &str,
+        key: &str,
+        paid: &Paid,
+        is_part: bool,
+        entries: &mut Entries,
+    ) -> Result<(), Error> {
         let Some(proven) = paid.proven else { return Ok(()) };
-        let host = self.host();
         if !paid.body.memo.is_empty() {
-            host.write(self.done(memo_name(&paid.body.memo)).join(digest(&id)), id.to_owned()).await?;
+            done(entries, &format!("{}/{}", memo_name(&paid.body.memo), digest(&id)), id);
         }
         let body = hex::encode(encode(&paid.body));
-        let text = json!(PaidId { id: id.to_owned(), key: key.to_owned(), body, proof: proven.into() }).to_string();
-        let file = self.done(id_name(id));
-        if is_part {
-            host.write(self.done(id_name(id) + PARTS).join(paid.txid.to_string()), text.clone()).await?;
-            if key == BORROWED || host.read(file.clone()).await?.is_some() {
+        let text =
+            crate::json::text(&json!(PaidId { id: id.to_owned(), key: key.to_owned(), body, proof: proven.into() }));
+        let name = id_name(id);
+        // WebAssembly has no lists.
+        if cfg!(not(target_family = "wasm")) && is_part {
+            done(entries, &format!("{name}{PARTS}/{}", paid.txid), &text);
+            self.log.refresh().await?;
+            if key == BORROWED || self.log.read(&name).await?.is_some() {
                 return Ok(());
             }
         }
-        host.write(file, text).await
+        done(entries, &name, &text);
+        Ok(())
     }
 
     /// Notes that a command has tried an id, so that cancelling it is no typing mistake.
     pub(crate) async fn note_try(&self, id: &str) {
         // Without the note, a cancellation only asks once more.
-        let _ = self.host().write(self.done(id_name(id) + TRIED), String::new()).await;
-    }
-
-    /// Saves the attempts of an id that is about to be forgotten, unless its coin rules them out later.
-    pub(super) async fn keep_attempts(&self, record: &Record) -> Result<(), Error> {
-        let Some(id) = record.facts.id.as_ref().filter(|_| !record.is_foreign) else { return Ok(()) };
-        self.note_try(id).await;
-        for attempt in record.live().iter().filter(|attempt| !has_id_coin(&attempt.body)) {
-            let file = self.done(id_name(id) + FORGOTTEN).join(attempt.txid().to_string());
-            self.host().write(file, hex::encode(encode(attempt))).await?;
-        }
-        Ok(())
+        let _ = self.note(&(id_name(id) + TRIED), "").await;
     }
 
     /// Notes that a list names its rows' ids. Only their coins tell other payments of those, so a wallet that has come
     /// from another network or other keys must publish them first.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn note_named_rows(&self) -> Result<(), Error> {
-        self.host().write(self.done(NAMED_ROWS).join(self.home.to_string()), self.home.to_string()).await
+        self.note(&format!("{NAMED_ROWS}/{}", self.home), &self.home.to_string()).await
     }
 
     /// Notes that the chain has all ids of the journal.
@@ -143,26 +164,10 @@ impl Open<'_> {
         found.map(|(path, text, is_foreign)| parse(&path, &text, is_foreign)).transpose()
     }
 
-    /// Returns the files in a directory. Hidden ones are left by a kill during an atomic write.
-    async fn files_in(&self, directory: PathBuf) -> Result<Vec<PathBuf>, Error> {
-        let names = self.journal.host().list(directory.clone()).await?;
-        Ok(names.iter().filter(|name| !name.starts_with('.')).map(|name| directory.join(name)).collect())
-    }
-
-    async fn visit(&self, files: &[PathBuf], is_foreign: bool, visit: &mut impl FnMut(IdPayment)) -> Result<(), Error> {
-        for files in files.chunks(READS_AT_ONCE) {
-            let texts = try_join_all(files.iter().map(|file| self.journal.host().read(file.clone()))).await?;
-            for (file, text) in files.iter().zip(texts) {
-                text.map(|text| parse(file, &text, is_foreign)).transpose()?.into_iter().for_each(&mut *visit);
-            }
-        }
-        Ok(())
-    }
-
     /// Returns whether a transaction was recorded as the part of a list with this id.
     pub(crate) async fn has_parts(&self, id: &str) -> Result<bool, Error> {
-        for (directory, _) in &self.directories {
-            if !self.files_in(directory.join("done").join(id_name(id) + PARTS)).await?.is_empty() {
+        for (log, _) in &self.logs {
+            if !log.list(&(id_name(id) + PARTS)).await?.is_empty() {
                 return Ok(true);
             }
         }
@@ -173,30 +178,26 @@ impl Open<'_> {
     #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn payments_of_id(&self, id: &str) -> Result<Vec<IdPayment>, Error> {
         let mut all = BTreeMap::new();
-        for (directory, is_foreign) in &self.directories {
-            let done = directory.join("done");
-            let mut files = self.files_in(done.join(id_name(id) + PARTS)).await?;
-            files.push(done.join(id_name(id)));
-            self.visit(&files, *is_foreign, &mut |done| drop(all.insert(done.paid.txid, done))).await?;
+        let name = id_name(id);
+        for (log, is_foreign) in &self.logs {
+            let parts = log.list(&format!("{name}{PARTS}")).await?;
+            let parts = below(&parts, "").map(|(txid, text)| (format!("{name}{PARTS}/{txid}"), text.to_owned()));
+            for (name, text) in parts.chain(log.read(&name).await?.map(|text| (name.clone(), text))) {
+                let payment = parse(&log.directory.join(DONE).join(name), &text, *is_foreign)?;
+                all.insert(payment.paid.txid, payment);
+            }
         }
         Ok(all.into_values().collect())
     }
 
     /// Visits every transaction that has used an id, and says whether it is a part of a list. The first comes as both.
-    pub(crate) async fn for_each_payment(&self, mut visit: impl FnMut(IdPayment, bool)) -> Result<(), Error> {
-        for (directory, is_foreign) in &self.directories {
-            let done = directory.join("done");
-            let mut files = Vec::new();
-            let mut parts = Vec::new();
-            for name in self.journal.host().list(done.clone()).await? {
-                if is_paid_id(&name) {
-                    files.push(done.join(name));
-                } else if is_parts(&name) {
-                    parts.extend(self.files_in(done.join(name)).await?);
-                }
-            }
-            self.visit(&files, *is_foreign, &mut |done| visit(done, false)).await?;
-            self.visit(&parts, *is_foreign, &mut |done| visit(done, true)).await?;
+    pub(crate) async fn for_each_payment(&self, mut visit: impl FnMut(IdPayment, bool) + Send) -> Result<(), Error> {
+        for (log, is_foreign) in &self.logs {
+            let done = log.directory.join(DONE);
+            let mut each = |name: &str, text: &str| {
+                parse(&done.join(name), text, *is_foreign).map(|payment| visit(payment, name.contains('/')))
+            };
+            log.visit(&|name| is_paid_id(name) || is_parts(name), &mut each).await?;
         }
         Ok(())
     }
@@ -205,10 +206,8 @@ impl Open<'_> {
     #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn ids_with_memo(&self, memo: &[u8]) -> Result<Vec<String>, Error> {
         let mut ids = Vec::new();
-        for (directory, _) in &self.directories {
-            for file in self.files_in(directory.join("done").join(memo_name(memo))).await? {
-                ids.extend(self.journal.host().read(file).await?);
-            }
+        for (log, _) in &self.logs {
+            ids.extend(below(&log.list(&memo_name(memo)).await?, "").map(|(_, id)| id.to_owned()));
         }
         Ok(ids)
     }
@@ -219,12 +218,13 @@ impl Open<'_> {
         Ok(has_record || self.read(&(id_name(id) + TRIED)).await?.is_some())
     }
 
-    /// Returns the attempts of an id on this network that were [kept](Journal::keep_attempts).
+    /// Returns the attempts of an id on this network that were [kept](keep_attempts).
     pub(crate) async fn forgotten(&self, id: &str) -> Result<Vec<Transaction>, Error> {
         let mut attempts = Vec::new();
-        for (directory, _) in self.directories.iter().filter(|(_, is_foreign)| !is_foreign) {
-            for path in self.files_in(directory.join("done").join(id_name(id) + FORGOTTEN)).await? {
-                let text = self.journal.host().read(path.clone()).await?.unwrap_or_default();
+        let name = id_name(id) + FORGOTTEN;
+        for (log, _) in self.logs.iter().filter(|(_, is_foreign)| !is_foreign) {
+            for (txid, text) in below(&log.list(&name).await?, "") {
+                let path = log.directory.join(DONE).join(&name).join(txid);
                 attempts.push(from_hex(text.trim()).ok_or_else(|| Error::malformed(&path, PAID_CONTENT))?);
             }
         }
@@ -235,11 +235,10 @@ impl Open<'_> {
     async fn origins_of_named_rows(&self) -> Result<Vec<String>, Error> {
         let own = self.journal.home.to_string();
         let mut origins = Vec::new();
-        for (directory, is_foreign) in &self.directories {
-            let files = self.files_in(directory.join("done").join(NAMED_ROWS)).await?;
-            let network = directory.file_name().unwrap_or_default().to_string_lossy();
-            let others =
-                files.iter().filter_map(|file| file.file_name()?.to_str()).filter(|home| *is_foreign || *home != own);
+        for (log, is_foreign) in &self.logs {
+            let homes = log.list(NAMED_ROWS).await?;
+            let network = log.directory.file_name().unwrap_or_default().to_string_lossy();
+            let others = homes.keys().filter(|home| *is_foreign || **home != own);
             origins.extend(others.map(|home| format!("{network} {home}")));
         }
         Ok(origins)

@@ -1,28 +1,42 @@
 //! A wallet's memory of its payments, shared by all processes that use the wallet.
 //!
-//! Each wallet and network has a directory `GENESIS-OWNER` in the state directory:
+//! Each wallet and network has a directory `GENESIS-OWNER` in the state directory. Its [`log`] holds these entries:
 //!
 //! | name | content |
 //! |---|---|
-//! | `open/KEY-RANDOM.record` | a [`Record`]. The paying process claims it, which reserves its coins |
+//! | `open/SLOT` | a [`Record`], which reserves its coins |
+//! | `coin/OUTPOINT`, `prices` | the [`purse`] |
 //! | `done/TXID` | empty for a final transaction, `submitted` for one without a record, `accepted` for one that pays no unknown id, `forgotten` for one that was given up, or the txid of the attempt that won |
 //! | `done/id-HASH` | the payment or the cancellation of an id, or the first transaction of a list |
 //! | `done/id-HASH.parts/TXID` | the same, for each transaction of a list |
 //! | `done/id-HASH.forgotten/TXID` | an attempt without the id's coin that was forgotten |
 //! | `done/id-HASH.tried` | empty. A command has tried the id, and may have signed nothing |
-//! | `done/memo-HASH/` | a file for each id that has paid with a memo |
+//! | `done/memo-HASH/` | an entry for each id that has paid with a memo |
 //! | `done/named-rows/OWNER` | the first address of a wallet that has paid rows with ids of their own |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
 //! | `done/TOPIC.refunds/TXID-UNITS` | empty, for each refund of a payment |
+//!
+//! Beside it are these files:
+//!
+//! | name | content |
+//! |---|---|
+//! | `running/SLOT` | claimed by the process that works on a record |
+//! | `open/NAME` | a record that is to enter the log: one of versions up to 0.7.0, or one whose result was not delivered |
 //! | `accounted.json` | the progress of the check for [old ids](super::payer) |
 //! | `published` | the networks and wallets of `named-rows` whose ids are on this chain. If it exists, so are all others |
 //! | `lists/` | lists with an id; `payroll` describes them |
 //! | `moved` | empty. If it exists, the wallet's directories of other networks count too |
 //! | `lock` | claimed while records are read, and coins are chosen |
 //!
-//! A payment's entries in `done/` are written before its record leaves `open/`.
+//! A payment's entries in `done/` are written before its record leaves `open/`, or in the same line.
 
 mod ids;
+mod index;
+mod locking;
+mod log;
+#[cfg(not(target_family = "wasm"))]
+mod neighbours;
+mod purse;
 mod record;
 #[cfg(not(target_family = "wasm"))]
 mod succession;
@@ -30,26 +44,28 @@ mod succession;
 pub(crate) use ids::IdPayment;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use ids::{BORROWED, READS_AT_ONCE};
-pub(crate) use record::Record;
-pub(crate) use record::Stage;
+pub(crate) use log::{Change, Entries};
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use succession::may_have_used;
+pub(crate) use neighbours::may_have_used;
+pub(crate) use purse::Prices;
+pub(crate) use record::{Record, Stage};
 
 use crate::chain::sending::is_cancellation;
 use crate::error::PAID_CONTENT;
-use crate::host::{CLAIM_INTERVAL, Claim, Host, Stopwatch};
+use crate::host::{Claim, Host};
+use crate::payments::queue::{Place, Queue};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Client, Error, Paid, Remedy};
+use crate::{Client, Error, Paid};
+use log::{DONE, Log};
+use record::{OPEN, Slot};
+use serde_json::Value;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
 use timecoin_protocol::address::Owner;
-use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 use timecoin_protocol::transaction::Transaction;
 
-/// Ending of the records that are created atomically. Those of versions up to 0.2.0 have none.
-const RECORD: &str = ".record";
 const MOVED: &str = "moved";
 const SUBMITTED: &str = "submitted";
 const ACCEPTED: &str = "accepted";
@@ -65,6 +81,11 @@ pub(crate) struct Journal {
     pub(crate) others: Vec<PathBuf>,
     genesis: GenesisHash,
     home: Owner,
+    log: Arc<Log>,
+    /// The calls of this process that want the lock.
+    turns: Queue,
+    /// The lock while this process has it, and the number of calls that have shared it.
+    lock: Mutex<Option<(Weak<dyn Claim>, usize)>>,
 }
 
 /// The locked journal. Its fields are dropped in order, so the locks outlive the records' claims.
@@ -72,30 +93,58 @@ pub(crate) struct Journal {
 pub(crate) struct Open<'a> {
     pub(crate) records: Vec<Record>,
     journal: &'a Journal,
-    /// The journal's directories, and whether each is of another network.
-    directories: Vec<(PathBuf, bool)>,
-    _locks: Vec<Box<dyn Claim>>,
+    /// The journal's logs, and whether each is of another network.
+    logs: Vec<(Arc<Log>, bool)>,
+    locks: Vec<Arc<dyn Claim>>,
+    _turn: Option<Place<'a>>,
+}
+
+fn damaged(path: &Path) -> Error {
+    Error::input(format!(
+        "{} is damaged or lost, and its payments may have been made; restore the whole state directory from a backup, or move \
+         it away",
+        path.display()
+    ))
+}
+
+/// Adds an entry in `done/` to some changes.
+fn done(entries: &mut Entries, name: &str, text: &str) {
+    entries.insert(format!("{DONE}{name}"), text.into());
+}
+
+/// Takes the report of a payment back when it is dropped, since the caller then gets no result.
+///
+/// The log cannot be claimed without waiting. But a write takes effect on its own, and the next lock brings the file in.
+struct Undelivered(Option<(Arc<Log>, String)>);
+
+impl Drop for Undelivered {
+    fn drop(&mut self) {
+        if let Some((log, text)) = self.0.take() {
+            let name = format!("{OPEN}undelivered-{:x}", log.host().random());
+            drop(log.host().write(log.directory.join(name), text));
+        }
+    }
 }
 
 impl Journal {
-    pub(crate) const fn new(client: Client, state: PathBuf, genesis: GenesisHash, home: Owner) -> Self {
-        Self { client, state, others: Vec::new(), genesis, home }
+    pub(crate) fn new(client: Client, state: PathBuf, genesis: GenesisHash, home: Owner) -> Self {
+        let log = Log::new(client.clone(), state.join(format!("{genesis}-{home}")));
+        Self { client, state, others: Vec::new(), genesis, home, log, turns: Queue::default(), lock: Mutex::default() }
     }
 
     fn host(&self) -> &dyn Host {
         self.client.host()
     }
 
-    fn name(&self) -> String {
-        format!("{}-{}", self.genesis, self.home)
-    }
-
     pub(crate) fn directory(&self) -> PathBuf {
-        self.state.join(self.name())
+        self.log.directory.clone()
     }
 
-    fn done(&self, name: impl AsRef<str>) -> PathBuf {
-        self.directory().join("done").join(name.as_ref())
+    /// Writes one entry in `done/`.
+    async fn note(&self, name: &str, text: &str) -> Result<(), Error> {
+        let mut entries = Entries::new();
+        done(&mut entries, name, text);
+        self.log.change(entries).await
     }
 
     /// Makes the wallet's payments on other networks count on this one.
@@ -105,18 +154,20 @@ impl Journal {
 
     /// Returns the directories that count for the wallet, and whether each is of another network.
     pub(crate) async fn directories(&self) -> Result<Vec<(PathBuf, bool)>, Error> {
-        let name = self.name();
+        let name = format!("{}-{}", self.genesis, self.home);
         let ending = format!("-{}", self.home);
         let mut directories = vec![(self.directory(), false)];
         let mut has_moved = self.host().read(self.directory().join(MOVED)).await?.is_some();
-        for state in &self.others {
+        // Only the command line has others.
+        let others = if cfg!(target_family = "wasm") { &[] } else { self.others.as_slice() };
+        for state in others {
             has_moved |= self.host().read(state.join(&name).join(MOVED)).await?.is_some();
             directories.push((state.join(&name), false));
         }
         if !has_moved {
             return Ok(directories);
         }
-        for state in std::iter::once(&self.state).chain(&self.others) {
+        for state in std::iter::once(&self.state).chain(others) {
             let names = self.host().list(state.clone()).await?;
             let foreign = names.into_iter().filter(|other| other.ends_with(&ending) && *other != name);
             directories.extend(foreign.map(|other| (state.join(other), true)));
@@ -124,163 +175,117 @@ impl Journal {
         Ok(directories)
     }
 
-    /// Waits for the lock, and claims the records on which no other process is working.
-    pub(crate) async fn lock(&self) -> Result<Open<'_>, Error> {
-        self.lock_within(Duration::MAX).await
+    /// Makes a record that of a final attempt. Returns the entries that outlast it.
+    async fn proof(&self, record: &mut Record, paid: &Paid) -> Result<Entries, Error> {
+        let mut entries = Entries::new();
+        let Some(proven) = paid.proven.filter(|_| record.facts.proof.is_none()) else { return Ok(entries) };
+        let facts = &record.facts;
+        let txid = paid.txid.to_string();
+        // The signed files of the other attempts may still be submitted.
+        record.live().iter().for_each(|attempt| done(&mut entries, &attempt.txid().to_string(), &txid));
+        done(&mut entries, &txid, "");
+        if let Some(topic) = &facts.topic
+            && !(facts.id.is_some() && is_cancellation(&paid.body))
+        {
+            let units = paid.body.outputs.first().map_or(0, |output| output.amount.units());
+            if facts.is_refund {
+                done(&mut entries, &format!("{topic}.refunds/{txid}-{units}"), "");
+            }
+            done(&mut entries, topic, &txid);
+        }
+        if let Some(id) = &facts.id
+            && !is_removed(Safeguard::LastingId)
+        {
+            self.closing(id, &facts.key, paid, facts.is_part, &mut entries).await?;
+        }
+        self.note_change(paid, facts.payees, &mut entries);
+        record.facts.stage = Stage::Proved;
+        record.facts.proof = Some(proven.into());
+        Ok(entries)
     }
 
-    /// Locks as [`lock`](Self::lock) does, but fails with [`Error::Busy`] after `time_limit`.
-    pub(crate) async fn lock_within(&self, time_limit: Duration) -> Result<Open<'_>, Error> {
-        let watch = Stopwatch::start(self.host());
-        let directories = self.directories().await?;
-        let (locks, locked) = loop {
-            match self.try_lock(&directories).await? {
-                Some(locks) => break locks,
-                None if watch.elapsed() >= time_limit => return Err(Error::Busy),
-                None => self.host().sleep(CLAIM_INTERVAL).await,
-            }
-        };
-        let mut open = Open { records: Vec::new(), journal: self, directories, _locks: locks };
-        for (directory, is_foreign) in locked {
-            let mut names = self.host().list(directory.clone()).await?;
-            names.sort_unstable();
-            // Hidden files are left by editors, and by a kill during an atomic write.
-            for name in names.iter().filter(|name| !name.starts_with('.')) {
-                let path = directory.join(name);
-                let claim = self.host().claim(path.clone(), false).await?;
-                // It is read after the claim, to notice that its owner has just finished it.
-                let Some(text) = self.host().read(path.clone()).await? else { continue };
-                let record = Record::new(path, claim, is_foreign, &text);
-                if record.latest().is_none() && name.ends_with(RECORD) {
-                    let fact = format!("{} is damaged, and its payment may have been made", record.path.display());
-                    return Err(Error::usage(fact, Remedy::DeleteRecord));
-                }
-                let is_over = record.facts.reported && record.facts.proof.is_some() || record.latest().is_none();
-                if is_over && !record.is_running() {
-                    self.remove(record).await?;
-                } else {
-                    open.records.push(record);
-                }
-            }
+    /// Writes entries of this journal, and saves or removes a record. That is one line, unless the record is in another log.
+    async fn write(&self, mut entries: Entries, record: &Record, is_over: bool) -> Result<(), Error> {
+        let slot = record.claimed()?;
+        if !Arc::ptr_eq(&slot.log, &self.log) {
+            self.log.change(std::mem::take(&mut entries)).await?;
         }
-        Ok(open)
-    }
-
-    /// Reads the journal without its lock. No record is claimed, since a retry would take that for a running payment,
-    /// and begin a second one. So all of them seem to be running.
-    pub(crate) async fn peek(&self) -> Result<Open<'_>, Error> {
-        let directories = self.directories().await?;
-        let mut records = Vec::new();
-        for (directory, is_foreign) in &directories {
-            for name in self.host().list(directory.join("open")).await?.iter().filter(|name| !name.starts_with('.')) {
-                let path = directory.join("open").join(name);
-                let text = self.host().read(path.clone()).await?;
-                records.extend(text.map(|text| Record::new(path, None, *is_foreign, &text)));
-            }
+        if is_over {
+            entries.insert(Slot::name(slot.number), Value::Null);
+        } else {
+            record.put(&mut entries)?;
         }
-        Ok(Open { records, journal: self, directories, _locks: Vec::new() })
-    }
-
-    /// Locks this journal and all others that have records, or none. Returns the locks and the
-    /// directories of the records.
-    async fn try_lock(
-        &self,
-        all: &[(PathBuf, bool)],
-    ) -> Result<Option<(Vec<Box<dyn Claim>>, Vec<(PathBuf, bool)>)>, Error> {
-        let mut locks = Vec::new();
-        let mut locked = Vec::new();
-        for (directory, is_foreign) in all {
-            if locks.is_empty() || !self.host().list(directory.join("open")).await?.is_empty() {
-                let Some(lock) = self.host().claim(directory.join("lock"), true).await? else { return Ok(None) };
-                locks.push(lock);
-                locked.push((directory.join("open"), *is_foreign));
-            }
-        }
-        Ok(Some((locks, locked)))
+        slot.log.change(entries).await
     }
 
     /// Records that an attempt is final.
     pub(crate) async fn prove(&self, record: &mut Record, paid: &Paid) -> Result<(), Error> {
-        if record.facts.proof.is_some() {
-            return Ok(());
-        }
-        let Some(proven) = paid.proven else { return Ok(()) };
-        let record::Facts { id, key, topic, is_refund, is_part, .. } = record.facts.clone();
-        let mut files = vec![(paid.txid.to_string(), String::new())];
-        // Their signed files may still be submitted.
-        let others = record.live().iter().map(Transaction::txid).filter(|txid| *txid != paid.txid);
-        files.extend(others.map(|txid| (txid.to_string(), paid.txid.to_string())));
-        if let Some(topic) = topic
-            && !(id.is_some() && is_cancellation(&paid.body))
-        {
-            let units = paid.body.outputs.first().map_or(0, |output| output.amount.units());
-            if is_refund {
-                files.push((format!("{topic}.refunds/{}-{units}", paid.txid), String::new()));
-            }
-            files.push((topic, paid.txid.to_string()));
-        }
-        for (name, text) in files {
-            self.host().write(self.done(name), text).await?;
-        }
-        if let Some(id) = id
-            && !is_removed(Safeguard::LastingId)
-        {
-            self.close_id(&id, &key, paid, is_part).await?;
-        }
-        record.facts.stage = Stage::Proved;
-        record.facts.proof = Some(proven.into());
-        record.save(None).await
+        let entries = self.proof(record, paid).await?;
+        if entries.is_empty() { Ok(()) } else { self.write(entries, record, false).await }
+    }
+
+    /// Records that an attempt is final, and removes its record.
+    pub(crate) async fn finish(&self, mut record: Record, paid: &Paid) -> Result<(), Error> {
+        let entries = self.proof(&mut record, paid).await?;
+        self.write(entries, &record, true).await
+    }
+
+    /// Records a result that the caller has seen. If this fails or is dropped, the payment still counts as unreported.
+    pub(crate) async fn report(&self, mut record: Record, paid: &Paid) -> Result<(), Error> {
+        let before = (Arc::clone(&record.claimed()?.log), record.text());
+        let entries = self.proof(&mut record, paid).await?;
+        let mut undelivered = Undelivered(Some(before));
+        record.facts.reported = true;
+        self.write(entries, &record, paid.proven.is_some()).await?;
+        undelivered.0 = None;
+        Ok(())
     }
 
     /// Notes that a transaction is final, so that no later payment takes its receipt for its own.
     pub(crate) async fn mark_final(&self, txid: Txid) -> Result<(), Error> {
-        let file = self.done(txid.to_string());
-        if self.host().read(file.clone()).await?.is_some_and(|text| text.is_empty() || text == ACCEPTED) {
+        let name = txid.to_string();
+        self.log.refresh().await?;
+        if self.log.read(&name).await?.is_some_and(|text| text.is_empty() || text == ACCEPTED) {
             return Ok(());
         }
-        self.host().write(file, SUBMITTED.to_owned()).await
+        self.note(&name, SUBMITTED).await
     }
 
     /// Notes that a transaction without a record pays no id that the journal lacks.
     pub(crate) async fn accept(&self, txid: Txid) -> Result<(), Error> {
-        self.host().write(self.done(txid.to_string()), ACCEPTED.to_owned()).await
+        self.note(&txid.to_string(), ACCEPTED).await
     }
 
     /// Notes that a final transaction without a record belongs to an order of this journal.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn claim_transaction(&self, txid: Txid) -> Result<(), Error> {
-        self.host().write(self.done(txid.to_string()), String::new()).await
+        self.note(&txid.to_string(), "").await
     }
 
     /// Notes the transaction that last paid a topic.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn note_topic(&self, topic: &str, txid: Txid) -> Result<(), Error> {
-        self.host().write(self.done(topic), txid.to_string()).await
+        self.note(topic, &txid.to_string()).await
     }
 
-    /// Removes a record. The removal takes effect even if the future is dropped.
-    pub(crate) fn remove(&self, record: Record) -> impl Future<Output = Result<(), Error>> + use<> {
-        self.host().remove(record.path.clone())
+    pub(crate) async fn remove(&self, record: Record) -> Result<(), Error> {
+        self.write(Entries::new(), &record, true).await
     }
 
     /// Removes a record although an attempt may still become final.
     pub(crate) async fn forget(&self, record: Record) -> Result<(), Error> {
+        let mut entries = Entries::new();
         if record.facts.proof.is_none() {
-            self.keep_attempts(&record).await?;
-            for attempt in record.live() {
-                self.host().write(self.done(attempt.txid().to_string()), FORGOTTEN.to_owned()).await?;
-            }
+            ids::keep_attempts(&record, &mut entries);
+            record.live().iter().for_each(|attempt| done(&mut entries, &attempt.txid().to_string(), FORGOTTEN));
         }
-        self.remove(record).await
+        self.write(entries, &record, true).await
     }
 
     /// Ends a record whose attempts can never be final. An id stays bound to its contents.
     pub(crate) async fn defeat(&self, mut record: Record) -> Result<(), Error> {
-        if record.facts.id.is_none() {
-            return self.remove(record).await;
-        }
         record.mark_defeated();
-        record.save(None).await
+        self.write(Entries::new(), &record, record.facts.id.is_none()).await
     }
 
     /// Waits until all earlier storage operations have ended.
@@ -338,34 +343,38 @@ impl Open<'_> {
         self.records.iter().position(fits).map(|at| self.records.remove(at))
     }
 
-    /// Returns a record for an order with this key. It is not saved yet.
-    pub(crate) fn begin(&self, key: &str) -> Record {
-        let ending = if is_removed(Safeguard::SaveBeforeSending) { "" } else { RECORD };
-        let name = format!("{key}-{:016x}{ending}", self.journal.host().random());
-        Record::new(self.journal.directory().join("open").join(name), None, false, "")
-    }
-
     /// Saves a new or resumed record with its next attempt. Only then may that be sent.
     pub(crate) async fn save(&self, record: &mut Record, attempt: Option<Transaction>) -> Result<(), Error> {
-        let host = self.journal.host();
-        let mut lines = record.add(attempt);
-        if is_removed(Safeguard::SaveBeforeSending) {
-            lines.clear();
-        }
-        if let Some(claim) = &record.claim {
-            return claim.append(lines).await;
-        }
-        host.write(record.path.clone(), lines).await?;
-        record.claim = Some(host.claim(record.path.clone(), false).await?.ok_or(Error::Busy)?);
-        Ok(())
+        self.stage(record, attempt, Entries::new()).await?.commit().await
     }
 
-    /// Returns a file in `done/` with its content, and whether it is of another network.
+    /// Prepares what [`save`](Self::save) does, together with changes of the [`purse`]. The next calls of this process see
+    /// both at once, so they can decide their payments and share the sync.
+    pub(crate) async fn stage(
+        &self,
+        record: &mut Record,
+        attempt: Option<Transaction>,
+        mut entries: Entries,
+    ) -> Result<Arc<Change>, Error> {
+        let own = &self.journal.log;
+        if record.slot.is_none() {
+            record.slot = Some(locking::free_slot(own).await?);
+        }
+        record.add(attempt);
+        let log = &record.claimed()?.log;
+        log.state().entries.extend(entries.clone());
+        record.put(&mut entries)?;
+        if is_removed(Safeguard::SaveBeforeSending) {
+            entries.clear();
+        }
+        Ok(log.stage(entries, self.locks.clone()))
+    }
+
+    /// Returns an entry in `done/`: the path that names it in errors, its text, and whether it is of another network.
     async fn read(&self, name: &str) -> Result<Option<(PathBuf, String, bool)>, Error> {
-        for (directory, is_foreign) in &self.directories {
-            let path = directory.join("done").join(name);
-            if let Some(text) = self.journal.host().read(path.clone()).await? {
-                return Ok(Some((path, text, *is_foreign)));
+        for (log, is_foreign) in &self.logs {
+            if let Some(text) = log.read(name).await? {
+                return Ok(Some((log.directory.join(DONE).join(name), text, *is_foreign)));
             }
         }
         Ok(None)
@@ -377,15 +386,14 @@ impl Open<'_> {
         text.trim().parse().map(Some).map_err(|_| Error::malformed(&path, PAID_CONTENT))
     }
 
-    /// Returns the refunds of a topic. Versions up to 0.2.0 kept only the last, without its amount.
-    pub(crate) async fn refunds(&self, topic: &str) -> Result<BTreeMap<Txid, Option<Amount>>, Error> {
+    /// Returns the refunds of a topic, with their units. Versions up to 0.2.0 kept only the last, without its amount.
+    pub(crate) async fn refunds(&self, topic: &str) -> Result<BTreeMap<Txid, Option<u64>>, Error> {
         let mut refunds = BTreeMap::new();
         refunds.extend(self.payment_of(topic).await?.map(|txid| (txid, None)));
-        for (directory, _) in &self.directories {
-            let names = self.journal.host().list(directory.join("done").join(format!("{topic}.refunds"))).await?;
-            let pairs = names.iter().filter_map(|name| name.split_once('-'));
-            refunds
-                .extend(pairs.filter_map(|(txid, units)| Some((txid.parse().ok()?, units.parse().ok().map(Amount)))));
+        for (log, _) in &self.logs {
+            let entries = log.list(&format!("{topic}.refunds")).await?;
+            let pairs = entries.keys().filter_map(|name| name.split_once('-'));
+            refunds.extend(pairs.filter_map(|(txid, units)| Some((txid.parse().ok()?, units.parse().ok()))));
         }
         Ok(refunds)
     }
@@ -407,7 +415,6 @@ mod tests {
     use super::*;
     use crate::Order;
     use crate::keys::{create_private, parse_amount, read_address};
-    use std::path::Path;
 
     fn copy(from: &Path, to: &Path) {
         for entry in from.read_dir().unwrap().map(Result::unwrap) {

@@ -1,22 +1,25 @@
 //! The durable record of one payment.
 //!
-//! A record is a file that only grows. A line holds either an attempt, as a transaction in
-//! hexadecimal, or the payment's [`Facts`] in JSON, of which the last count. A torn line was never
-//! acted on, and is ignored. The file is created atomically with its first attempt, so one without
-//! any is damaged. Records of versions up to 0.2.0 have only attempts, and may be empty.
+//! A record is the entry `open/SLOT`, and the process that works on it claims the file `running/SLOT`. A line of its text
+//! holds either an attempt, as a transaction in hexadecimal, or the payment's [`Facts`] in JSON, of which the last count.
+//! Records of versions up to 0.2.0 have only attempts.
 
+use super::log::{Entries, Log};
 use crate::codec::from_hex;
 use crate::host::Claim;
 use crate::payments::order::{Kind, list_id};
 use crate::{Error, Order, Paid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::path::PathBuf;
+use std::sync::Arc;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 use timecoin_protocol::validator::{Epoch, Height};
+
+/// Start of the names of records.
+pub(super) const OPEN: &str = "open/";
 
 /// The progress of a payment. After `Sent` or `Proved`, it is reported to its caller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,9 +92,10 @@ pub(crate) struct Facts {
 /// A payment that is not both proved and reported.
 #[derive(Debug)]
 pub(crate) struct Record {
-    pub(super) path: PathBuf,
-    /// `None` if another task or process is working on the payment.
-    pub(super) claim: Option<Box<dyn Claim>>,
+    /// The first line of its text. It is the name of its file if it had one, by which versions up to 0.2.0 knew the order.
+    title: String,
+    /// `None` if another task or process is working on the payment, or it was never saved.
+    pub(super) slot: Option<Slot>,
     /// Whether the payment was made on a network that the wallet has left.
     pub(crate) is_foreign: bool,
     pub(crate) facts: Facts,
@@ -99,15 +103,78 @@ pub(crate) struct Record {
     attempts: Vec<Transaction>,
 }
 
+/// The claimed place of a record in a log.
+#[derive(Debug)]
+pub(super) struct Slot {
+    pub(super) log: Arc<Log>,
+    pub(super) number: usize,
+    _claim: Box<dyn Claim>,
+}
+
+impl Slot {
+    /// Claims a slot, unless another task or process has.
+    pub(super) async fn claim(log: &Arc<Log>, number: usize) -> Result<Option<Self>, Error> {
+        let claim = log.host().claim(log.directory.join(format!("running/{number}")), true).await?;
+        Ok(claim.map(|claim| Self { log: Arc::clone(log), number, _claim: claim }))
+    }
+
+    /// Returns the name of a slot's entry.
+    pub(super) fn name(number: usize) -> String {
+        format!("{OPEN}{number}")
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.log.state().running.get_mut(self.number).map(Option::take);
+    }
+}
+
 impl Record {
-    pub(super) fn new(path: PathBuf, claim: Option<Box<dyn Claim>>, is_foreign: bool, text: &str) -> Self {
-        let facts = text.lines().rev().find_map(crate::json::parse).unwrap_or_default();
-        Self { path, claim, is_foreign, facts, attempts: text.lines().map(str::trim).filter_map(from_hex).collect() }
+    /// Returns a record for a new order. It is not saved yet.
+    pub(crate) fn begin() -> Self {
+        Self::new(false, "")
+    }
+
+    pub(super) fn new(is_foreign: bool, text: &str) -> Self {
+        Self {
+            title: text.lines().next().unwrap_or_default().to_owned(),
+            slot: None,
+            is_foreign,
+            facts: text.lines().rev().find_map(crate::json::parse).unwrap_or_default(),
+            attempts: text.lines().map(str::trim).filter_map(from_hex).collect(),
+        }
+    }
+
+    /// Returns the record as others see it, while this task works on it.
+    pub(super) fn as_running(&self) -> Self {
+        let Self { title, is_foreign, facts, attempts, .. } = self;
+        Self {
+            title: title.clone(),
+            slot: None,
+            is_foreign: *is_foreign,
+            facts: facts.clone(),
+            attempts: attempts.clone(),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut text = format!("{}\n{}", self.title, crate::json::text(&json!(self.facts)));
+        for attempt in &self.attempts {
+            text.push('\n');
+            text += &hex::encode(encode(attempt));
+        }
+        text
+    }
+
+    /// Returns whether two records began with the same attempt.
+    pub(super) fn is_version_of(&self, other: &Self) -> bool {
+        self.attempts.first() == other.attempts.first()
     }
 
     /// Returns whether another task or process is working on the payment.
     pub(crate) const fn is_running(&self) -> bool {
-        self.claim.is_none()
+        self.slot.is_none()
     }
 
     /// Returns whether this process may continue the payment.
@@ -169,8 +236,7 @@ impl Record {
         if !self.facts.key.is_empty() {
             return self.facts.key == key;
         }
-        let has_key =
-            || self.path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&order.released_key()));
+        let has_key = || self.title.starts_with(&order.released_key());
         let is_paid = self.attempts.last().is_some_and(|attempt| order.fits(&attempt.body));
         match order.kind {
             // The key of a refund ignored the amount, and that of a list depended on the order of rows.
@@ -210,34 +276,30 @@ impl Record {
         self.facts.payees = order.outputs.len();
     }
 
-    /// Adds an attempt if it is new, and returns the lines that save it with the facts.
-    pub(crate) fn add(&mut self, attempt: Option<Transaction>) -> String {
+    /// Adds an attempt if it is new.
+    pub(super) fn add(&mut self, attempt: Option<Transaction>) {
         let attempt = attempt.filter(|attempt| self.live().last().map(Transaction::txid) != Some(attempt.txid()));
-        let line = attempt.iter().map(|attempt| format!("\n{}", hex::encode(encode(attempt)))).collect::<String>();
         self.attempts.extend(attempt);
-        format!("\n{}{line}", json!(self.facts))
     }
 
-    /// Saves the facts, and a new attempt if one is given. Only then may that be sent.
-    pub(crate) async fn save(&mut self, attempt: Option<Transaction>) -> Result<(), Error> {
-        let lines = self.add(attempt);
-        self.claim.as_ref().ok_or_else(|| Error::internal("a record is not claimed"))?.append(lines).await
+    pub(super) fn claimed(&self) -> Result<&Slot, Error> {
+        self.slot.as_ref().ok_or_else(|| Error::internal("a record is not claimed"))
     }
 
-    /// Marks the payment as reported. If this fails or is dropped, the caller gets no result, so the
-    /// mark is taken back.
-    pub(crate) async fn report(&mut self) -> Result<(), Error> {
-        struct Undo<'a>(&'a dyn Claim, Option<String>);
-        impl Drop for Undo<'_> {
-            fn drop(&mut self) {
-                drop(self.1.take().map(|line| self.0.append(line)));
-            }
-        }
-        let claim = self.claim.as_deref().ok_or_else(|| Error::internal("a record is not claimed"))?;
-        let mut undo = Undo(claim, Some(format!("\n{}", json!(self.facts))));
-        self.facts.reported = true;
-        claim.append(format!("\n{}", json!(self.facts))).await?;
-        undo.1 = None;
+    /// Adds the record to some changes of its log, and shows it to the other calls of this process at once.
+    pub(super) fn put(&self, entries: &mut Entries) -> Result<(), Error> {
+        let slot = self.claimed()?;
+        entries.insert(Slot::name(slot.number), self.text().into());
+        let running = &mut slot.log.state().running;
+        running.resize_with(running.len().max(slot.number + 1), || None);
+        running.get_mut(slot.number).into_iter().for_each(|shown| *shown = Some(self.as_running()));
         Ok(())
+    }
+
+    /// Saves the facts.
+    pub(crate) async fn save(&self) -> Result<(), Error> {
+        let mut entries = Entries::new();
+        self.put(&mut entries)?;
+        self.claimed()?.log.change(entries).await
     }
 }

@@ -2,19 +2,20 @@
 //!
 //! Ids belong to a wallet's keys, but their user goes on with them after a leak has forced new keys. A journal that lies
 //! in this wallet's state directory shows such a replacement. Its ids are refused until this wallet inherits them, by a
-//! copy of the files in `done/`, which it then reads as its own.
+//! copy of the entries in `done/`, which it then reads as its own.
 
-use super::ids::{PaidId, id_name, is_paid_id, is_parts};
-use super::{Journal, MOVED};
+use super::ids::{PaidId, is_paid_id, is_parts};
+use super::log::Entries;
+use super::{Journal, MOVED, done};
 use crate::payments::payroll::inherit_lists;
 use crate::{Chain, Error, Remedy};
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::{GenesisHash, Txid};
 
-/// Length of a genesis hash, with which the name of a journal begins.
-const HASH_CHARS: usize = 64;
+/// Number of inherited entries in one line of the log, which is read as a whole.
+const ENTRIES_PER_LINE: usize = 200;
 
 /// The outcome of [`Journal::inherit`].
 #[derive(Default)]
@@ -25,17 +26,6 @@ pub(crate) struct Inheritance {
     pub(crate) unfinished: Vec<Txid>,
     /// Ids for which this wallet has a payment of its own.
     pub(crate) clashes: Vec<String>,
-}
-
-/// Returns `false` if no wallet in a state directory can have used an id. It reads no file, since a service may have
-/// thousands of such directories.
-pub(crate) fn may_have_used(state: &Path, id: &str) -> bool {
-    let paid = Path::new("done").join(id_name(id));
-    let has_records =
-        |journal: &Path| journal.join("open").read_dir().is_ok_and(|mut records| records.next().is_some());
-    let journals =
-        state.read_dir().into_iter().flatten().flatten().filter(|entry| entry.file_name().len() > HASH_CHARS);
-    journals.map(|entry| entry.path()).any(|journal| journal.join(&paid).is_file() || has_records(&journal))
 }
 
 impl Journal {
@@ -77,12 +67,16 @@ impl Journal {
 
     /// Returns whether another wallet in `state` has made one of these transactions.
     pub(crate) async fn stranger_made_any(&self, state: &Path, txids: &BTreeSet<String>) -> Result<bool, Error> {
+        let mut is_found = false;
         for stranger in self.strangers_in(state).await? {
-            if self.host().list(stranger.directory().join("done")).await?.iter().any(|name| txids.contains(name)) {
-                return Ok(true);
-            }
+            stranger.log.refresh().await?;
+            let mut found = |_: &str, _: &str| {
+                is_found = true;
+                Ok(())
+            };
+            stranger.log.visit(&|name| txids.contains(name), &mut found).await?;
         }
-        Ok(false)
+        Ok(is_found)
     }
 
     /// Makes the payments of the other wallets in `state` count as this one's. Repeating it is safe.
@@ -121,27 +115,23 @@ impl Journal {
         Ok(unfinished)
     }
 
-    /// Copies the files of paid orders, and replaces none.
+    /// Copies the entries of paid orders, and replaces none.
     async fn copy_from(&self, stranger: &Self, inheritance: &mut Inheritance) -> Result<(), Error> {
         let (host, open) = (self.host(), self.lock().await?);
         if host.read(stranger.directory().join(MOVED)).await?.is_some() {
             self.take_over().await?;
         }
-        let mut names: Vec<PathBuf> = vec![PathBuf::new()];
-        while let Some(name) = names.pop() {
-            // Without its parts, the id of a list is that of a payment, so the heir cannot pay an unfinished part again.
-            if is_parts(&name.to_string_lossy()) && !inheritance.unfinished.is_empty() {
-                continue;
-            }
-            let source = stranger.directory().join("done").join(&name);
-            if source.is_dir() {
-                let inside = host.list(source).await?;
-                names.extend(inside.iter().filter(|file| !file.starts_with('.')).map(|file| name.join(file)));
-                continue;
-            }
-            // Empty files are about transactions and refunds that only the other keys can make.
-            let Some(text) = host.read(source).await?.filter(|text| !text.is_empty()) else { continue };
-            let name = name.to_string_lossy();
+        let mut texts = BTreeMap::new();
+        let mut collect = |name: &str, text: &str| {
+            texts.insert(name.to_owned(), text.to_owned());
+            Ok(())
+        };
+        stranger.log.refresh().await?;
+        // Without its parts, the id of a list is that of a payment, so the heir cannot pay an unfinished part again.
+        stranger.log.visit(&|name| !is_parts(name) || inheritance.unfinished.is_empty(), &mut collect).await?;
+        let mut entries = Entries::new();
+        // Empty entries are about transactions and refunds that only the other keys can make.
+        for (name, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
             let own = open.read(&name).await?.map(|(_, own, _)| own);
             if is_paid_id(&name) {
                 inheritance.ids += 1;
@@ -157,9 +147,12 @@ impl Journal {
                 }
             }
             if own.is_none() {
-                host.write(self.done(name), text).await?;
+                done(&mut entries, &name, &text);
+            }
+            if entries.len() == ENTRIES_PER_LINE {
+                self.log.change(std::mem::take(&mut entries)).await?;
             }
         }
-        Ok(())
+        self.log.change(entries).await
     }
 }

@@ -306,16 +306,16 @@ impl Wallet {
                 None if order.again => (attempt.txid(), &attempt.body),
                 None => return Err(unfinished(record, "refunds the same payment")),
             };
-            refunds.insert(txid, Some(income(body, payee)));
+            refunds.insert(txid, Some(income(body, payee).units()));
         }
         if let Some(seen) = own_pending {
             return Ok(Break(wait_for(seen)));
         }
         let own = others.iter().filter(|seen| self.is_own(&seen.body));
-        refunds.extend(own.map(|seen| (seen.txid, Some(income(&seen.body, payee)))));
+        refunds.extend(own.map(|seen| (seen.txid, Some(income(&seen.body, payee).units()))));
         let refunds = refunds.iter().filter(|(txid, _)| resumed.is_none_or(|record| !record.has(**txid)));
         let Some((&txid, _)) = refunds.clone().next() else { return Ok(Continue(amount)) };
-        let paid = sum(refunds.map(|(_, refund)| refund.unwrap_or(due)));
+        let paid = sum(refunds.map(|(_, refund)| refund.map_or(due, Amount)));
         let mut earlier = Earlier { txid, paid, due, paying: None };
         earlier.paying = match earlier.rest() {
             _ if order.again || order.rest && is_removed(Safeguard::RefundRest) => Some(amount),

@@ -7,7 +7,9 @@ use super::wallet::Wallet;
 use crate::chain::balance_cache::{FEW_ADDRESSES, Recheck};
 use crate::chain::history::payers;
 use crate::codec::digest;
-use crate::keys::{BuildError, Coin, Selection, SelectionError, check_fee, choose_all, fee_limit, inputs, unsigned};
+use crate::keys::{
+    BuildError, Coin, CoinSet, Selection, SelectionError, check_fee, choose_all, fee_limit, inputs, sorted, unsigned,
+};
 use crate::payments::journal::{Known, Open, Record, Stage};
 use crate::payments::order::Kind;
 use crate::rpc::Survey;
@@ -15,7 +17,6 @@ use crate::rpc::unproven::{limits, unspent};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Chain, Error, Order};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -64,8 +65,9 @@ impl Wallet {
         #[cfg(target_family = "wasm")]
         let entry_slots = 0;
         let limits = limits(&view.info);
-        let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, fee_rate, limits, entry_slots };
-        let mut seen = BTreeSet::new();
+        let rule_set = view.info.rules.set;
+        let mut offer = Offer { coins: Vec::new(), is_whole: true, turn, rule_set, fee_rate, limits, entry_slots };
+        let mut seen = CoinSet::default();
         for (owner, page) in owners.iter().zip(pages) {
             let page = page?;
             offer.is_whole &= page.len() < limit;
@@ -100,9 +102,9 @@ impl Wallet {
 
     /// Chooses coins without regard to other payments.
     pub(super) async fn estimate(&self, run: &Run<'_>) -> Result<Selection, Error> {
-        let offer = self.offer(run, None, &BTreeSet::new()).await?;
+        let offer = self.offer(run, None, &CoinSet::default()).await?;
         let target = target(run.order, &run.order.outputs, &run.ids, &offer)?;
-        let selection = match select(run, None, &offer.coins, &BTreeSet::new(), target) {
+        let selection = match select(run, None, &offer.coins, &CoinSet::default(), target) {
             // The node listed only our largest coins, and they fall short. Fetch the balance to choose the right error:
             // either the money is lacking, or it is split into more coins than one transaction can spend.
             Err(SelectionError::Insufficient { needed, .. }) if !offer.is_whole => {
@@ -126,7 +128,7 @@ impl Wallet {
         &self,
         run: &Run<'_>,
         resumed: Option<&Record>,
-        reserved: &BTreeSet<OutPoint>,
+        reserved: &CoinSet,
     ) -> Result<Offer, Error> {
         let count = (CANDIDATES + reserved.len() + run.merged.len()).min(PAGE_MAX);
         let mut funded: Vec<(Owner, Option<u64>)> = run.owners.iter().map(|owner| (*owner, None)).collect();
@@ -200,6 +202,15 @@ impl Wallet {
         let mut body = self.body(run.order, outputs, &ids, &selection)?;
         let limit = run.order.max_fee.unwrap_or_else(|| fee_limit(selection.bytes, body.new_outputs()));
         let limit = limit.checked_sub(run.fees).unwrap_or_default();
+        if run.is_plain() && resumed.is_none() {
+            let is_spare = |coin: &&Coin| coin.amount > selection.paid() && !selection.coins.contains(coin);
+            self.split_change(
+                (run, open, &offer),
+                (&selection, free.iter().filter(is_spare).count()),
+                limit,
+                &mut body,
+            );
+        }
         add_salt(run, &mut body, limit, &offer.limits);
         let Some(attempt) = self.unique(run, open, resumed, body, &offer.limits).await? else {
             return Ok(if first.is_some() && !may_leave_anchor { Continue(None) } else { Break(Step::Again) });
@@ -219,7 +230,7 @@ impl Wallet {
     ) -> Result<Transaction, Error> {
         let payers = payers(&attempt.body);
         let sum = attempt.body.input_sum().unwrap_or_default();
-        let mut signers = BTreeSet::from_iter(attempt.body.signers.iter().copied());
+        let mut signers = attempt.body.signers.clone();
         signers.retain(|key| payers.contains(&Owner::from(key)));
         signers.extend(ids.first().and_then(|_| self.keys.public(&self.home())));
         let back = Output { amount: sum, lock: Lock::Address(payers.first().copied().unwrap_or_else(|| self.home())) };
@@ -227,7 +238,7 @@ impl Wallet {
             inputs: inputs(attempt.body.inputs.iter().filter(|input| !input.outpoint.is_id()).copied(), ids),
             outputs: vec![back],
             memo: order.memo.clone(),
-            signers: signers.into_iter().collect(),
+            signers: sorted(signers),
         };
         let bytes = unsigned(body.clone()).encoded_len();
         let new_outputs = body.new_outputs();
@@ -314,13 +325,12 @@ impl Wallet {
             (Kind::Merge, Some(output)) => *output = Output { amount: selection.paid(), lock: back },
             _ => outputs.extend(selection.change.map(|amount| Output { amount, lock: back })),
         }
-        let mut signers = BTreeSet::new();
-        signers.extend(order.cosigner());
+        let mut signers = Vec::from_iter(order.cosigner());
         for owner in selection.coins.iter().map(|coin| coin.owner).chain(ids.first().map(|_| self.home())) {
-            signers.insert(self.keys.public(&owner).ok_or(BuildError::KeyMissing(owner))?);
+            signers.push(self.keys.public(&owner).ok_or(BuildError::KeyMissing(owner))?);
         }
         let inputs = inputs(selection.coins.iter().map(Coin::input), ids);
-        Ok(TransactionBody { inputs, outputs, memo: order.memo.clone(), signers: signers.into_iter().collect() })
+        Ok(TransactionBody { inputs, outputs, memo: order.memo.clone(), signers: sorted(signers) })
     }
 
     /// Raises the fee by single units until no other payment or occasion has the same txid, whose
@@ -338,6 +348,8 @@ impl Wallet {
             let known = match resumed.filter(|record| record.has(attempt.txid())) {
                 Some(record) if record.is_stale(attempt.txid()) => Known::Taken,
                 Some(record) if record.live().iter().any(|live| live.txid() == attempt.txid()) => Known::No,
+                // No other order has this id coin, so an equal transaction is this payment.
+                None if run.is_plain() && !run.ids.is_empty() => Known::No,
                 _ => open.knows(&attempt).await?,
             };
             let last = remainder(run.order, &mut body).filter(|last| last.amount.units() > limits.dust_units);
@@ -359,13 +371,13 @@ fn here<'a>(open: &'a Open<'_>) -> impl Iterator<Item = &'a Record> {
 }
 
 /// Returns the coins that running payments and drafts hold.
-pub(super) fn reserved(open: &Open<'_>) -> BTreeSet<OutPoint> {
+pub(super) fn reserved(open: &Open<'_>) -> CoinSet {
     coins_of(open, |record| record.is_running() || record.facts.stage == Stage::Reserved)
 }
 
-fn coins_of(open: &Open<'_>, is_wanted: fn(&Record) -> bool) -> BTreeSet<OutPoint> {
-    let mut coins = BTreeSet::new();
-    coins.extend(here(open).filter(|record| is_wanted(record)).flat_map(Record::coins));
+pub(super) fn coins_of(open: &Open<'_>, is_wanted: fn(&Record) -> bool) -> CoinSet {
+    let mut coins = CoinSet::default();
+    here(open).filter(|record| is_wanted(record)).flat_map(Record::coins).for_each(|coin| _ = coins.insert(coin));
     coins
 }
 

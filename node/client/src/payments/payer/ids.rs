@@ -23,6 +23,7 @@ use crate::networks::RELAUNCH_SEPARATOR;
 use crate::payments::journal::{IdPayment, Open, Record};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
+use crate::text::in_quotes;
 use crate::{Error, Order, Paid, Remedy};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -124,12 +125,14 @@ impl Wallet {
         Ok(self.reach(if is_published { Regime::Coins } else { Regime::Both }))
     }
 
-    /// Chooses the id coins of an order, and reads them. Returns `resumed` if the order is still to be sent.
+    /// Chooses the id coins of an order, and reads them. Returns `resumed` if the order is still to be sent. With
+    /// `known` states, no node is asked.
     pub(super) async fn read_ids(
         &self,
         run: &mut Run<'_>,
         open: &Open<'_>,
         resumed: Option<Record>,
+        known: Option<Vec<IdUse>>,
     ) -> Result<ControlFlow<Step, Option<Record>>, Error> {
         let order = run.order;
         if order.names().is_empty() {
@@ -138,10 +141,8 @@ impl Wallet {
         if resumed.iter().flat_map(Record::live).any(|attempt| has_id_coin(&attempt.body)) {
             self.reach(Regime::Both);
         }
-        // The list has just read its coins. Reading them for each part would double its cost at a public endpoint.
-        let is_read = run.offer.is_some() && resumed.is_none();
-        run.regime = if is_read { self.reach(Regime::Journal) } else { self.regime().await? };
-        if !is_read && order.id.is_some() && open.has_unpublished_rows().await? {
+        run.regime = if known.is_some() { self.reach(Regime::Journal) } else { self.regime().await? };
+        if (known.is_none() || run.is_plain()) && order.id.is_some() && open.has_unpublished_rows().await? {
             let fact =
                 "the wallet has paid rows with ids of their own on its earlier network, or with its earlier keys";
             return Err(Error::usage(fact, Remedy::Publish));
@@ -152,7 +153,10 @@ impl Wallet {
         }
         run.ids = self.id_coins(order.names())?;
         run.is_contested = false;
-        let uses = if is_read { Vec::new() } else { self.id_uses(&run.ids).await? };
+        let uses = match known {
+            Some(uses) => uses,
+            None => self.id_uses(&run.ids).await?,
+        };
         for (coin, used) in run.ids.iter().zip(uses) {
             let is_own = |txid| resumed.as_ref().is_some_and(|record| record.has(txid));
             let height = match used {
@@ -169,12 +173,17 @@ impl Wallet {
                 }
                 IdUse::Final(paid) if is_own(paid.txid) => return self.used_by(order, resumed, (*paid).clone()).await,
                 IdUse::Final(paid) if order.part.is_none() => {
+                    run.spender = Some(paid.txid);
                     return self.used_by_copy(order, resumed, &paid, *coin).await;
                 }
                 IdUse::Final(paid) => paid.proven.and_then(|proven| proven.height).map(|height| height.0),
                 IdUse::Unknown(height) => height,
             };
-            let what = order.id.as_ref().map_or_else(|| "an id".to_owned(), |id| format!("the id {id:?}"));
+            // The guess has the coin too, so it can pay nothing twice, and nobody could ever finish its record.
+            if let Some(record) = resumed.filter(|record| run.has_guessed(record)) {
+                self.journal.remove(record).await?;
+            }
+            let what = order.id.as_ref().map_or_else(|| "an id".to_owned(), |id| format!("the id {}", in_quotes(id)));
             return Err(Error::IdUsed { what, height });
         }
         Ok(Continue(resumed))

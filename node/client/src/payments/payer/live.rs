@@ -30,11 +30,14 @@ pub(crate) struct PayFailure {
     /// The call's own error, if `error` has replaced it to name an earlier attempt. The command line and JavaScript
     /// keep its code and its advice.
     pub(crate) cause: Option<Box<Error>>,
+    /// The transaction that has or may have used the order's id. [`Error::IdInUse`] has no field for it.
+    #[cfg_attr(not(target_family = "wasm"), expect(dead_code, reason = "the command line has `status --id`"))]
+    pub(crate) txid: Option<Txid>,
 }
 
 impl From<Error> for PayFailure {
     fn from(error: Error) -> Self {
-        Self { error, cause: None }
+        Self { error, cause: None, txid: None }
     }
 }
 
@@ -51,19 +54,24 @@ fn not_final(record: &Record, error: Error) -> PayFailure {
         cause => {
             let reason = format!("this try failed ({}), but an earlier one is unfinished", cause.without_assurance());
             let was_accepted = matches!(record.facts.stage, Stage::Sent | Stage::Proved);
-            PayFailure { error: Error::NotFinal { txid: live, reason, was_accepted }, cause: Some(cause.into()) }
+            PayFailure {
+                error: Error::NotFinal { txid: live, reason, was_accepted },
+                cause: Some(cause.into()),
+                txid: None,
+            }
         }
     }
 }
 
 impl Wallet {
     /// Returns the true result of an order whose call has failed. `unsigned` is an attempt that the call has saved but
-    /// could not sign.
+    /// could not sign, and `spender` a transaction that it has seen with its id coin.
     pub(super) async fn after_failure(
         &self,
         order: &Order,
         error: Error,
         unsigned: Option<Txid>,
+        spender: Option<Txid>,
         observer: &mut impl Observer,
     ) -> Result<Paid, PayFailure> {
         if let Some(id) = order.id.as_ref().filter(|_| order.kind != Kind::Closing) {
@@ -90,7 +98,7 @@ impl Wallet {
             && !done.is_foreign
             && !matches!(error, Error::Unfinished { .. })
         {
-            order.judge(&done.paid)?;
+            order.judge(&done.paid).map_err(|error| PayFailure { txid: Some(done.paid.txid), ..error.into() })?;
             observer.paid(&done.paid);
             return Ok(done.paid);
         }
@@ -100,7 +108,9 @@ impl Wallet {
             // one that paid the same request, and must then report the request as paid.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
             let paid = if may_be_paid { open.payment_of(&order.released_key()).await? } else { None };
-            return Err(paid.map_or(error, Error::AlreadyPaid).into());
+            let rival = open.records.iter().find(|record| order.id.is_some() && record.has_id_of(order));
+            let txid = spender.or(rival.and_then(Record::latest).map(Transaction::txid));
+            return Err(PayFailure { txid, ..paid.map_or(error, Error::AlreadyPaid).into() });
         };
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));
@@ -111,7 +121,7 @@ impl Wallet {
         let Ok(locked) = self.journal.lock_within(LOCK_WAIT).await else {
             let doubt =
                 unfinished(record, format!("may be an earlier try; this one failed ({})", error.without_assurance()));
-            return Err(PayFailure { error: doubt, cause: Some(error.into()) });
+            return Err(PayFailure { error: doubt, cause: Some(error.into()), txid: None });
         };
         Err(match live_record(&locked, order, &|record| record.is_idle() && may_have_left(record)) {
             Some(record) => not_final(record, error),

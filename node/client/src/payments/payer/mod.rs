@@ -5,7 +5,6 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `queue` | the order of calls that run at once |
 //! | `regime` | the guard of the wallet's ids |
 //! | `keys`, `wallet` | keys, addresses and money |
 //! | `group` | the members of a group, and whether it can pay |
@@ -14,7 +13,9 @@
 //! | `ids` | the coins of ids, and the result of a used one |
 //! | `old_ids` | the rule for ids that may have been paid without a coin |
 //! | `selection` | the choice of coins |
+//! | `splitting` | change in pieces, for calls that wait for a coin |
 //! | `funding` | the node's offer, and the transaction |
+//! | `recall` | payments that use remembered coins, or share an answer |
 //! | `stake` | bonds that would lose money |
 //! | `prepare` | the next step, under the journal's lock |
 //! | `live` | the result of a call that fails while an attempt lives |
@@ -39,10 +40,11 @@ mod parts;
 #[cfg(not(target_family = "wasm"))]
 mod predecessors;
 mod prepare;
-mod queue;
+mod recall;
 mod regime;
 mod run;
 mod selection;
+mod splitting;
 mod stake;
 mod step;
 mod submit;

@@ -22,7 +22,7 @@ use crate::payments::journal::{Author, Open, Record};
 use crate::payments::order::without_change;
 use crate::rpc::Presence;
 use crate::safeguard::{Safeguard, is_removed};
-use crate::text::{date, printable};
+use crate::text::{date, in_quotes, printable};
 use crate::{Error, Order, Paid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -83,7 +83,9 @@ impl Wallet {
         if let Some((entry, _)) = equal.filter(|(entry, _)| entry.is_final()) {
             self.journal.mark_final(entry.txid).await?;
         }
-        match (equal.or(payments.first()), gap) {
+        // Only a payment without an id coin can be recorded, and as the start of a list it leads to the later parts.
+        let old = payments.iter().find(|(_, body)| body.as_ref().is_some_and(|body| !has_id_coin(body)));
+        match (equal.or(old).or(payments.first()), gap) {
             (Some((entry, _)), _) if !order.again => return Err(Error::PaidByCopy(entry.txid)),
             (_, Some(gap)) if !order.again => return Err(Error::Unaccounted(gap)),
             (_, gap) => warnings.extend(gap.map(|gap| format!("accepted without a check: {gap}"))),
@@ -93,7 +95,7 @@ impl Wallet {
         }
         // The node's tip must be proven. An invented height would make all later checks skip blocks.
         if progress != saved && self.chain.reach(progress.next.saturating_sub(1)).await.is_ok() {
-            self.chain.host().write(file, json!(progress).to_string()).await?;
+            self.chain.host().write(file, crate::json::text(&json!(progress))).await?;
         }
         Ok(())
     }
@@ -188,14 +190,14 @@ impl Wallet {
                 [only] => self.chain.address(only.lock.owner()),
                 several => format!("{} payees", several.len()),
             };
-            format!(", {} TIME to {payee}, memo {:?}", format_time(sum), printable(&memo_text(&body.memo)))
+            format!(", {} TIME to {payee}, memo {}", format_time(sum), in_quotes(&printable(&memo_text(&body.memo))))
         });
         format!("not recorded here: {}, {when}{}", entry.txid, contents.unwrap_or_default())
     }
 
     /// Returns a final payment of this wallet that the user wants to record under an id, and no order has yet.
     pub(crate) async fn unrecorded(&self, id: &str, txid: Txid) -> Result<Paid, Error> {
-        let refusal = |why: &str| Error::input(format!("{txid} is not recorded under the id {id:?}: {why}"));
+        let refusal = |why: &str| Error::input(format!("{txid} is not recorded under the id {}: {why}", in_quotes(id)));
         if !self.regime().await?.has_old_ids() {
             return Err(refusal("the network knows all ids of this wallet, so repeat the order without naming it"));
         }
@@ -218,7 +220,7 @@ impl Wallet {
     pub(crate) async fn adopt(&self, order: &Order, txid: Txid) -> Result<(), Error> {
         order.check()?;
         let id = order.id.as_deref().unwrap_or_default();
-        let refusal = |why: &str| Error::input(format!("{txid} is not the payment of the id {id:?}: {why}"));
+        let refusal = |why: &str| Error::input(format!("{txid} is not the payment of the id {}: {why}", in_quotes(id)));
         let mut open = self.journal.lock().await?;
         if let Some(done) = open.payment_of_id(id).await? {
             let paid = done.paid.txid;
@@ -230,7 +232,7 @@ impl Wallet {
             Some(record) if record.live().iter().any(|attempt| attempt.txid() == txid) => return Ok(()),
             Some(record) if record.is_idle() && record.live().is_empty() => record,
             Some(record) => return Err(unfinished(&record, "has the same id")),
-            None => open.begin(&order.key()),
+            None => Record::begin(),
         };
         let paid = self.unrecorded(id, txid).await?;
         if !order.fits(&paid.body) {
@@ -238,7 +240,6 @@ impl Wallet {
         }
         record.assign(order);
         open.save(&mut record, Some(unsigned(paid.body.clone()))).await?;
-        self.journal.prove(&mut record, &paid).await?;
-        self.journal.remove(record).await
+        self.journal.finish(record, &paid).await
     }
 }

@@ -8,7 +8,6 @@ use super::wallet::Wallet;
 use crate::keys::{BuildError, Coin, Draft, check_fee, choose_with, fee_limit, unsigned};
 use crate::payments::order::{Kind, without_change};
 use crate::{Error, Order, Paid};
-use std::collections::BTreeSet;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{OutPoint, TransactionBody};
@@ -91,7 +90,7 @@ impl Wallet {
         let first = self.draft(&order, observer).await?;
         let mut transactions = first.transactions().to_vec();
         let mut remarks = first.remarks;
-        let mut taken: BTreeSet<OutPoint> = reserved(&self.journal.lock().await?);
+        let mut taken = reserved(&self.journal.lock().await?);
         taken.extend(transactions.iter().flat_map(|transaction| transaction.body.outpoints()));
         // Ask for coins as if sending everything. The offer for a single payment may have too few for the later parts.
         let all = Order { kind: Kind::Everything, ..order.clone() };

@@ -1,16 +1,17 @@
 //! Decides, under the journal's lock, whether an order is new, a retry, or paid.
 
 use super::earlier::{doubt_text, is_guarded_list, refuse_equal, refuse_repeat};
-use super::funding::{is_anchor_busy, reserved};
+use super::funding::{coins_of, is_anchor_busy, reserved};
 use super::stake::naming_attempt;
-use super::step::{Run, Step, unfinished};
+use super::step::{Before, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::chain::sending::{is_cancellation, shares_coin};
 use crate::keys::format_time;
-use crate::payments::journal::{Open, Record, Stage};
+use crate::payments::journal::{Entries, Open, Record, Stage};
 use crate::payments::order::{Kind, closing_key};
 use crate::rpc::Presence;
 use crate::safeguard::{Safeguard, is_removed};
+use crate::text::in_quotes;
 use crate::{Error, Order, Paid};
 use std::ops::ControlFlow::{self, Break, Continue};
 use timecoin_protocol::hash::Txid;
@@ -36,19 +37,32 @@ impl Wallet {
     pub(super) async fn prepare(&self, run: &mut Run<'_>, mut open: Open<'_>) -> Result<Step, Error> {
         let order = run.order;
         let key = order.key();
+        let mut look = run.look.take();
+        let mut asked = self.clock.tick();
         if open.records.iter().any(|record| record.is_running() && must_follow(order, &key, record)) {
             return Ok(Step::Wait(Error::Busy));
         }
         // `resumed` holds a claim on its record, and must be dropped before `open` unlocks the journal. Otherwise the
         // next caller would think that this one is still working on the payment.
-        let resumed = match self.resume(order, &key, &mut open).await? {
+        let resumed = match self.resume(run, &key, &mut open).await? {
             Break(step) => return Ok(step),
             Continue(resumed) => resumed,
         };
-        let resumed = match Box::pin(self.read_ids(run, &open, resumed)).await? {
+        let reserved = reserved(&open);
+        let regime = self.known_regime().await?;
+        let recalled = if resumed.is_none() && look.is_none() { self.recall(run, &open, regime) } else { None };
+        let is_new = resumed.as_ref().is_none_or(|record| run.has_guessed(record));
+        if recalled.is_none() && is_new && run.is_plain() && !run.has_looked && !run.needs_audit(regime) {
+            return Ok(Step::Look(Before { reserved, idle: coins_of(&open, Record::is_idle) }));
+        }
+        // A list has just read its coins. Reading them for each part would double its cost at a public endpoint.
+        let is_unread = recalled.is_some() || run.offer.is_some() && resumed.is_none();
+        let uses = if is_unread { Some(Vec::new()) } else { look.as_mut().map(|look| std::mem::take(&mut look.uses)) };
+        let resumed = match Box::pin(self.read_ids(run, &open, resumed, uses)).await? {
             Break(step) => return Ok(step),
             Continue(resumed) => resumed,
         };
+        let is_guess = recalled.is_some() && !run.ids.is_empty();
         self.tidy(&mut open, TIDIED_MAX).await?;
         if resumed.as_ref().is_none_or(|record| record.live().is_empty()) {
             refuse_doubt(order, &key, &open)?;
@@ -61,13 +75,18 @@ impl Wallet {
         // Fetch the coins before searching for earlier payments. If a copy of the wallet pays this order just after the
         // search, both saw the same coins. Coin selection is deterministic, so their payments conflict, and only one
         // succeeds.
-        let reserved = reserved(&open);
-        let known = run.offer.take().filter(|offer| resumed.is_none() && offer.suffices(run, &reserved));
-        let must_account = known.is_none() && run.regime.has_old_ids();
-        let offer = match known {
+        let known = recalled.or(run.offer.take().filter(|offer| resumed.is_none() && offer.suffices(run, &reserved)));
+        let is_asked = known.is_none();
+        let must_account = is_asked && run.regime.has_old_ids();
+        let looked = look.filter(|_| is_new).and_then(|look| {
+            asked = look.asked;
+            look.still_free(run, &open, &reserved)
+        });
+        let offer = match known.or(looked) {
             Some(offer) => offer,
             None => Box::pin(self.offer(run, resumed.as_ref(), &reserved)).await?,
         };
+        let purse = if is_asked { self.remember(&open, &offer, resumed.as_ref()) } else { Entries::new() };
         let (sightings, doubt) = match Box::pin(self.look_up(run)).await {
             // A busy node is often current again a moment later, and a customer is waiting.
             Err(behind @ Error::Behind { .. }) if order.kind == Kind::Once => return Ok(Step::Wait(behind)),
@@ -94,9 +113,19 @@ impl Wallet {
         self.chain.refuse_slashed(&outputs).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
         #[cfg(not(target_family = "wasm"))]
         Box::pin(self.chain.refuse_halt_by(&outputs)).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
-        let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs, offer)).await? {
-            Break(step) => return Ok(step),
-            Continue(attempt) => attempt,
+        let attempt = match Box::pin(self.fund(run, &open, resumed.as_ref(), outputs, offer)).await {
+            Ok(Break(step)) => return Ok(step),
+            Ok(Continue(attempt)) => attempt,
+            Err(error) => {
+                // The record of a guess would turn "not enough money" into "may still become final".
+                if let Some(mut record) = resumed.filter(|record| run.has_guessed(record)) {
+                    open.stage(&mut record, None, purse).await?.commit().await?;
+                    if self.chain.spender_in_history(record.live()).await.is_some() {
+                        self.journal.remove(record).await?;
+                    }
+                }
+                return Err(error);
+            }
         };
         let mut record = match resumed {
             // The earlier draft is about to be reused, but another payment may have spent its coins. No node can reject
@@ -109,7 +138,7 @@ impl Wallet {
                 return self.journal.defeat(record).await.map(|()| Step::Again);
             }
             Some(record) => record,
-            None => open.begin(&key),
+            None => Record::begin(),
         };
         // A list takes whichever of its attempts wins. Any other caller would get what it has not asked for.
         let is_other =
@@ -123,7 +152,7 @@ impl Wallet {
             return Err(unfinished(&record, "is one of the tries for rows that the list had before"));
         }
         let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));
-        if attempt.is_none() && (order.fee_rate.is_some() || order.max_fee.is_some()) {
+        if attempt.is_none() && !run.has_guessed(&record) && (order.fee_rate.is_some() || order.max_fee.is_some()) {
             let fee = format_time(record.latest().and_then(|sent| sent.body.fee()).unwrap_or_default());
             run.warnings.push(format!(
                 "an earlier try is under way and keeps its fee of {fee} TIME; this try's fee rate and fee limit do not apply"
@@ -132,20 +161,28 @@ impl Wallet {
         record.assign(order);
         record.facts.tried_ms = self.chain.now_ms();
         record.facts.stage = if run.is_draft { Stage::Reserved } else { Stage::Signed };
-        open.save(&mut record, attempt).await?;
+        if is_guess {
+            run.guessed = attempt.as_ref().map(Transaction::txid);
+        }
+        let change = open.stage(&mut record, attempt, purse).await?;
+        if is_asked {
+            // `again` accepts a doubt only for its own order.
+            self.clock.note_answer(asked, must_account && !order.again);
+        }
         // The new transaction may spend coins of an earlier payment that was left unfinished, which can then never
         // succeed. `has_others` says that such payments exist, so that their records are checked once this one is
         // final.
-        Ok(Step::Send { record, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
+        Ok(Step::Send { change, record, is_guess, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
     }
 
     /// Takes the record that the order repeats out of the journal, unless it is paid.
     async fn resume(
         &self,
-        order: &Order,
+        run: &Run<'_>,
         key: &str,
         open: &mut Open<'_>,
     ) -> Result<ControlFlow<Step, Option<Record>>, Error> {
+        let order = run.order;
         let record = open.take(|record| record.is_idle() && record.is_resumed_by(order, key));
         if let Some(id) = order.id.as_ref().filter(|_| order.part.is_none()) {
             if let Some(done) = open.payment_of_id(id).await? {
@@ -153,7 +190,8 @@ impl Wallet {
                 if done.is_foreign && order.kind != Kind::Closing {
                     let txid = done.paid.txid;
                     return Err(Error::input(format!(
-                        "the id {id:?} was paid by {txid} on the wallet's earlier network"
+                        "the id {} was paid by {txid} on the wallet's earlier network",
+                        in_quotes(id)
                     )));
                 }
                 return self.used_by(order, record, done.paid).await;
@@ -180,6 +218,8 @@ impl Wallet {
             return Err(Error::AlreadyPaid(sent.txid()));
         }
         let paid = match record.paid() {
+            // The state of its id coin, which is read next, tells the same.
+            None if run.has_guessed(&record) => None,
             None => self.chain.winner(record.live()).await,
             proved => proved,
         };
@@ -202,9 +242,8 @@ impl Wallet {
         let txids: Vec<Txid> =
             sent.iter().take(count).flat_map(|record| record.live()).map(Transaction::txid).collect();
         for (body, proven) in self.chain.prove_all(&txids, Presence::Possible).await?.into_iter().flatten() {
-            if let Some(mut record) = open.take(|record| record.is_idle() && record.has(proven.txid)) {
-                self.journal.prove(&mut record, &Paid::earlier(body, proven)).await?;
-                self.journal.remove(record).await?;
+            if let Some(record) = open.take(|record| record.is_idle() && record.has(proven.txid)) {
+                self.journal.finish(record, &Paid::earlier(body, proven)).await?;
             }
         }
         Ok(())
@@ -225,7 +264,7 @@ fn refuse_doubt(order: &Order, key: &str, open: &Open<'_>) -> Result<(), Error> 
         return Err(match (record.paid(), &record.facts.id) {
             (Some(paid), _) => Error::AlreadyPaid(paid.txid),
             _ if record.is_foreign => unfinished(record, "the wallet's earlier network may have made it"),
-            (_, Some(id)) => unfinished(record, format!("has the same contents under the id {id:?}")),
+            (_, Some(id)) => unfinished(record, format!("has the same contents under the id {}", in_quotes(id))),
             (_, None) => unfinished(record, "has the same contents without an id"),
         });
     }

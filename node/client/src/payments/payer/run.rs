@@ -1,7 +1,6 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
 use super::live::PayFailure;
-use super::queue::Place;
 use super::step::{Observer, Offer, Run, Step, TURN_WAIT, Witness};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};
@@ -9,6 +8,7 @@ use crate::host::Stopwatch;
 use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit, has_id_coin, shares_id};
 use crate::payments::journal::{Open, Record, Stage};
 use crate::payments::order::Kind;
+use crate::payments::queue::Place;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid, Remedy};
 use futures::future::{Either, select};
@@ -23,6 +23,12 @@ const COINS_INTERVAL: Duration = Duration::from_millis(20);
 const COINS_WAIT: Duration = Duration::from_secs(10);
 /// Longest time for which a payment keeps later calls waiting for its change. They may not need it.
 const CHANGE_WAIT: Duration = Duration::from_secs(1);
+
+/// Longest time for which a payment lets the calls behind it decide theirs, so that all share one sync.
+const GROUP_WAIT: Duration = Duration::from_millis(10);
+
+/// Time by which the block of a new payment may seem older than its call, in milliseconds.
+const CLOCKS_DIFFER_MS: u64 = 2_000;
 
 /// The end of a run.
 enum End {
@@ -80,14 +86,15 @@ impl Wallet {
             )
             .into());
         }
-        let (error, unsigned) = match Box::pin(self.start(order)).await.map(|run| Run { offer, ..run }) {
+        let _call = self.count_call(order);
+        let (error, unsigned, spender) = match Box::pin(self.start(order)).await.map(|run| Run { offer, ..run }) {
             Ok(mut run) => match Box::pin(self.pay_after_merging(&mut run, observer)).await {
                 Ok(paid) => return Ok(paid),
-                Err(error) => (error, run.unsigned),
+                Err(error) => (error, run.unsigned, run.spender),
             },
-            Err(error) => (error, None),
+            Err(error) => (error, None, None),
         };
-        let result = Box::pin(self.after_failure(order, error, unsigned, observer)).await;
+        let result = Box::pin(self.after_failure(order, error, unsigned, spender, observer)).await;
         // This call held a lock on the payment's record, and releasing it may be a queued storage operation. Wait for
         // that, or an immediate retry by another process would find the payment still in progress.
         self.journal.flush().await;
@@ -195,10 +202,15 @@ impl Wallet {
             if run.order.wait.is_zero() { COINS_WAIT } else { run.order.wait.saturating_sub(run.waited) };
         let mut shown = Vec::new();
         let mut obstacle = Error::Busy;
+        let mut kept = None;
         loop {
             let turn_limit = if run.order.wait.is_zero() { TURN_WAIT } else { time_limit };
             let time_left = || turn_limit.saturating_sub(watch.elapsed());
-            let Some(turn) = self.queue.turn_within(self.chain.host(), time_left()).await else { return Err(obstacle) };
+            let turn = match kept.take() {
+                None => self.queue.turn_within(self.chain.host(), time_left()).await,
+                turn => turn,
+            };
+            let Some(turn) = turn else { return Err(obstacle) };
             let open = self.journal.lock_within(time_left()).await?;
             // Wait at least 1 ms even if the time is up, since a wait of zero means "do not wait for finality".
             let wait = run.order.wait.min(time_left().max(Duration::from_millis(1)));
@@ -221,16 +233,30 @@ impl Wallet {
                     Some(paid) => return Ok(End::Paid(paid)),
                     None => continue,
                 },
-                Step::Send { record, .. } if run.is_draft => {
+                Step::Send { change, record, .. } if run.is_draft => {
+                    change.commit().await?;
                     return record.latest().cloned().map(End::Draft).ok_or_else(no_attempt);
                 }
-                Step::Send { record, is_repeated, has_others } => {
+                Step::Send { change, record, is_guess, is_repeated, has_others } => {
                     let turn = run.takes_last_coins.then_some(turn);
-                    let sending = Box::pin(self.send(run, record, is_repeated, has_others, wait, observer));
+                    if turn.is_none() {
+                        self.queue.turn_within(self.chain.host(), GROUP_WAIT).await;
+                    }
+                    change.commit().await?;
+                    // It holds the journal's lock.
+                    drop(change);
+                    let sending = Box::pin(self.send(run, record, (is_guess, is_repeated, has_others), wait, observer));
                     match self.keeping_turn(turn, sending).await? {
                         Ok(paid) => return Ok(End::Paid(paid)),
                         Err(obstacle) => obstacle,
                     }
+                }
+                Step::Look(before) => {
+                    // The calls behind a new one can share its answer. Those whose guesses have failed each need their own.
+                    kept = run.guessed.is_none().then_some(turn);
+                    run.has_looked = true;
+                    run.look = Some(Box::pin(self.look(run, before)).await?);
+                    continue;
                 }
                 Step::Search => {
                     run.owners = self.owners().await?;
@@ -271,8 +297,7 @@ impl Wallet {
         &self,
         run: &mut Run<'_>,
         mut record: Record,
-        is_repeated: bool,
-        has_others: bool,
+        (is_guess, is_repeated, has_others): (bool, bool, bool),
         wait: Duration,
         observer: &mut impl Observer,
     ) -> Result<Result<Paid, Error>, Error> {
@@ -285,7 +310,7 @@ impl Wallet {
         // to wait. If it succeeds, the present order may be a retry, which must not be paid twice.
         let wait = if record.is_stale(transaction.txid()) { wait.max(COINS_WAIT) } else { wait };
         observer.sending(&transaction);
-        match self.chain.settle(&transaction, record.live(), order.max_fee, wait).await {
+        match self.chain.settle(&transaction, record.live(), order.max_fee, wait, is_guess).await {
             Ok(Settled::Paid(mut paid)) => {
                 paid.earlier |= is_repeated;
                 if has_others
@@ -307,9 +332,9 @@ impl Wallet {
             Err(error) => {
                 if matches!(error, Error::NotFinal { was_accepted: true, .. }) {
                     record.facts.stage = Stage::Sent;
-                    let _ = record.save(None).await;
+                    let _ = record.save().await;
                 }
-                Err(error)
+                if is_guess { Ok(Err(error)) } else { Err(error) }
             }
         }
     }
@@ -331,13 +356,17 @@ impl Wallet {
         &self,
         run: &Run<'_>,
         mut record: Record,
-        paid: Paid,
+        mut paid: Paid,
         observer: &mut impl Observer,
     ) -> Result<Option<Paid>, Error> {
+        if run.guessed == Some(paid.txid) {
+            // A restored backup remembers the coins of its original, and so guesses the very transaction that it has made.
+            let block_ms = paid.proven.filter(|proven| proven.height.is_some()).map(|proven| proven.time_ms);
+            paid.earlier = block_ms.is_some_and(|block_ms| block_ms.saturating_add(CLOCKS_DIFFER_MS) < run.began_ms);
+        }
         let verdict = run.order.judge(&paid);
         if verdict.is_err() || run.is_draft && run.order.kind == Kind::Closing {
-            self.journal.prove(&mut record, &paid).await?;
-            self.journal.remove(record).await?;
+            self.journal.finish(record, &paid).await?;
             return verdict.map(|()| Some(paid));
         }
         if !record.is_stale(paid.txid) && !run.is_draft {
@@ -353,7 +382,7 @@ impl Wallet {
         if is_wanted_again { Ok(None) } else { Err(Error::AlreadyPaid(paid.txid)) }
     }
 
-    /// Saves a result, shows it, and only then marks it as reported.
+    /// Shows a result, and only then saves it as reported.
     pub(super) async fn report(
         &self,
         mut record: Record,
@@ -364,17 +393,13 @@ impl Wallet {
         if paid.proven.is_none() {
             record.facts.stage = Stage::Sent;
         }
-        self.journal.prove(&mut record, &paid).await.map_err(unsaved)?;
         if is_removed(Safeguard::ReportLast) {
-            record.report().await?;
+            self.journal.report(record, &paid).await?;
+            observer.paid(&paid);
+            return Ok(paid);
         }
         observer.paid(&paid);
-        record.report().await.map_err(unsaved)?;
-        // Start deleting the record, but do not wait for that. If this future were dropped during the wait, the caller
-        // would never get a result that is already marked as reported.
-        if paid.proven.is_some() {
-            drop(self.journal.remove(record));
-        }
+        self.journal.report(record, &paid).await.map_err(unsaved)?;
         Ok(paid)
     }
 

@@ -2,12 +2,12 @@
 
 use super::step::{Offer, Run};
 use crate::keys::{
-    BuildError, Coin, PAYEES_MAX, Selection, SelectionError, Target, check_target, choose_all, choose_with, format_time,
+    BuildError, Coin, CoinSet, PAYEES_MAX, Selection, SelectionError, Target, check_target, choose_all, choose_with,
+    format_time,
 };
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order};
-use std::collections::BTreeSet;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output};
 
@@ -18,13 +18,13 @@ impl Offer {
     }
 
     /// Returns whether the coins that a run may spend can pay its order.
-    pub(super) fn suffices(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> bool {
+    pub(super) fn suffices(&self, run: &Run<'_>, reserved: &CoinSet) -> bool {
         let target = target(run.order, &run.order.outputs, &run.ids, self);
         target.is_ok_and(|target| choose_with(None, &self.free(run, reserved), target).is_ok())
     }
 
     /// Returns the coins that a run may spend.
-    pub(super) fn free(&self, run: &Run<'_>, reserved: &BTreeSet<OutPoint>) -> Vec<Coin> {
+    pub(super) fn free(&self, run: &Run<'_>, reserved: &CoinSet) -> Vec<Coin> {
         let is_free = |coin: &&Coin| !reserved.contains(&coin.outpoint) && !run.unusable.contains(&coin.outpoint);
         self.coins.iter().filter(is_free).copied().collect()
     }
@@ -81,7 +81,7 @@ pub(super) fn select(
     run: &Run<'_>,
     first: Option<Coin>,
     free: &[Coin],
-    doubtful: &BTreeSet<OutPoint>,
+    doubtful: &CoinSet,
     target: Target<'_>,
 ) -> Result<Selection, SelectionError> {
     let only = |is_wanted: &dyn Fn(&Coin) -> bool| Vec::from_iter(free.iter().copied().filter(|coin| is_wanted(coin)));

@@ -4,13 +4,14 @@ use super::regime::Regime;
 use super::wallet::Wallet;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::Sightings;
+use crate::chain::ids::IdUse;
 use crate::host::Stopwatch;
-use crate::keys::{ADDRESSES_MAX, Coin, SelectionError, format_time};
-use crate::payments::journal::Record;
+use crate::keys::{ADDRESSES_MAX, Coin, CoinSet, SelectionError, format_time};
+use crate::payments::journal::{Change, Record};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid};
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
@@ -82,10 +83,29 @@ pub(super) struct Offer {
     pub(super) is_whole: bool,
     /// The client's turn at the time of the request, which selects the node.
     pub(super) turn: usize,
+    pub(super) rule_set: u32,
     pub(super) fee_rate: u64,
     pub(super) limits: Limits,
     /// Number of signature slots that the wallet's group adds to a transaction.
     pub(super) entry_slots: usize,
+}
+
+/// The coins that records hold when a call leaves the journal for a [`Look`].
+pub(super) struct Before {
+    pub(super) reserved: CoinSet,
+    /// The coins of records on which nobody works.
+    pub(super) idle: CoinSet,
+}
+
+/// A node's answer, which was fetched without the journal's lock.
+pub(super) struct Look {
+    pub(super) offer: Offer,
+    /// The state of the order's id coin, if it has one.
+    pub(super) uses: Vec<IdUse>,
+    /// The tick of the wallet's clock at which it was asked for.
+    pub(super) asked: u64,
+    /// As in [`Before`].
+    pub(super) idle: CoinSet,
 }
 
 /// Earlier payments of a request or refund.
@@ -119,9 +139,9 @@ pub(super) struct Run<'a> {
     /// Whether the addresses of copies of the wallet were searched for.
     pub(super) is_searched: bool,
     /// Coins that cannot be used, whatever a node says.
-    pub(super) unusable: BTreeSet<OutPoint>,
+    pub(super) unusable: CoinSet,
     /// Coins that merges have made for this order.
-    pub(super) merged: BTreeSet<OutPoint>,
+    pub(super) merged: CoinSet,
     /// The fees of those merges.
     pub(super) fees: Amount,
     /// The proofs that earlier look-ups of this request or refund have fetched.
@@ -144,6 +164,35 @@ pub(super) struct Run<'a> {
     pub(super) waited: Duration,
     /// A new attempt that is saved, and has not been signed.
     pub(super) unsigned: Option<Txid>,
+    /// The tick of the wallet's clock at which the call began.
+    pub(super) began: u64,
+    /// The network's time at which it began.
+    pub(super) began_ms: u64,
+    /// The attempt that this call has made without reading its id coin.
+    pub(super) guessed: Option<Txid>,
+    /// Whether the call has had its [`Look`]. Later rounds ask under the lock, where no other payment can overtake them.
+    pub(super) has_looked: bool,
+    /// That answer, until the next round uses it.
+    pub(super) look: Option<Look>,
+    /// The transaction that a receipt shows as the spender of the order's id coin.
+    pub(super) spender: Option<Txid>,
+}
+
+impl Run<'_> {
+    /// Returns whether the order needs nothing from a node but coins, prices and the state of its id.
+    pub(super) fn is_plain(&self) -> bool {
+        self.order.kind == Kind::Plain && self.order.part.is_none() && self.order.cosigner().is_none() && !self.is_draft
+    }
+
+    /// Returns whether the journal has to account for the wallet's spends first.
+    pub(super) const fn needs_audit(&self, regime: Regime) -> bool {
+        self.order.id.is_some() && regime.has_old_ids()
+    }
+
+    /// Returns whether this call has begun a record, with a guess.
+    pub(super) fn has_guessed(&self, record: &Record) -> bool {
+        self.guessed.is_some_and(|txid| record.has(txid))
+    }
 }
 
 /// The next thing to do for an order.
@@ -153,14 +202,19 @@ pub(super) enum Step {
     Paid(Paid),
     /// An attempt of this record is final.
     Proved(Record, Paid),
-    /// Send the record's latest attempt.
+    /// Commit the change, and then send the record's latest attempt.
     Send {
+        change: Arc<Change>,
         record: Record,
+        /// Whether the attempt is a guess, which is not sent again once a node has failed or refused it.
+        is_guess: bool,
         /// Whether an earlier call signed this attempt, and may have shown its txid.
         is_repeated: bool,
         /// Whether the attempt might defeat other records.
         has_others: bool,
     },
+    /// Ask a node for coins.
+    Look(Before),
     /// Search for further addresses.
     Search,
     /// Tell the observer of earlier payments.
@@ -191,6 +245,7 @@ impl Wallet {
     }
 
     pub(super) async fn start<'a>(&self, order: &'a Order) -> Result<Run<'a>, Error> {
+        let began = self.clock.tick();
         order.check()?;
         self.chain.ensure_current()?;
         // Searching for addresses that a copy of the wallet has used costs a round trip, so do it only if needed.
@@ -215,8 +270,8 @@ impl Wallet {
             is_draft: false,
             owners,
             is_searched,
-            unusable: BTreeSet::new(),
-            merged: BTreeSet::new(),
+            unusable: CoinSet::default(),
+            merged: CoinSet::default(),
             fees: Amount::ZERO,
             sightings: Sightings::default(),
             approved: Amount::ZERO,
@@ -228,6 +283,12 @@ impl Wallet {
             ids: Vec::new(),
             is_contested: false,
             offer: None,
+            began,
+            began_ms: self.chain.client().network_time_ms(),
+            guessed: None,
+            has_looked: false,
+            look: None,
+            spender: None,
         })
     }
 }

@@ -8,6 +8,7 @@ use crate::chain::sending::{Settled, is_cancellation, rejected};
 use crate::keys::{Draft, has_id_coin, shares_id, unsigned};
 use crate::payments::journal::{Author, Open, Record, Stage};
 use crate::payments::order::{Kind, list_id, without_change};
+use crate::text::in_quotes;
 use crate::{Chain, Error, Order, Paid, Remedy};
 use std::time::Duration;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
@@ -101,7 +102,7 @@ impl Chain {
         self.refuse_slashed(&transaction.body.outputs).await?;
         observer.sending(transaction);
         // Allow the transaction's own fee, however high: the signer has seen and accepted it.
-        self.settle(transaction, only, transaction.body.fee(), wait).await
+        self.settle(transaction, only, transaction.body.fee(), wait, false).await
     }
 }
 
@@ -246,7 +247,7 @@ impl Wallet {
             Some(IdUse::Pending(txid)) => Error::Unfinished { txid, why: "has the id of this file".to_owned() },
             Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => Error::Cancelled(paid.txid),
             Some(IdUse::Final(paid)) => Error::AlreadyPaid(paid.txid),
-            Some(IdUse::Unknown(height)) => Error::IdUsed { what: format!("the id {id:?}"), height },
+            Some(IdUse::Unknown(height)) => Error::IdUsed { what: format!("the id {}", in_quotes(id)), height },
         })
     }
 
@@ -275,7 +276,7 @@ impl Wallet {
             };
         }
         let Some(mut record) = open.take(|record| record.has_id_of(&order)) else {
-            let mut record = open.begin(&order.key());
+            let mut record = Record::begin();
             record.assign(&order);
             record.facts.tried_ms = self.chain.now_ms();
             return Ok(Some(record));

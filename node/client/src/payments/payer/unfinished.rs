@@ -130,7 +130,7 @@ impl Wallet {
             let own = std::slice::from_ref(&cancellation);
             let winner = match self
                 .chain
-                .settle(&cancellation, own, cancellation.body.fee(), wait.max(CANCEL_WAIT_MIN))
+                .settle(&cancellation, own, cancellation.body.fee(), wait.max(CANCEL_WAIT_MIN), false)
                 .await?
             {
                 Settled::Paid(paid) => paid.body,

@@ -1,17 +1,18 @@
 //! The wallet: its keys, addresses and money.
 
 use super::keys::{Keyring, Signer};
-use super::queue::Queue;
 use super::regime::Regime;
 use crate::chain::balance_cache::Recheck;
 use crate::chain::history::{paid_to, payers};
 use crate::chain::used_addresses::{BIRTH, Counter};
 use crate::keys::{Coin, Phrase, format_time};
 use crate::payments::journal::Journal;
+use crate::payments::queue::Queue;
 use crate::rpc::Survey;
 use crate::{Address, Balance, Chain, Error, Order, Remedy};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
@@ -26,11 +27,41 @@ pub struct Wallet {
     pub(crate) counter: Counter,
     pub(crate) journal: Journal,
     pub(super) queue: Queue,
+    pub(super) clock: Clock,
+    /// The ids of the payments for which calls are at work. Those without one are empty.
+    pub(super) calls: Mutex<Vec<Weak<String>>>,
     pub(super) regime: Mutex<Regime>,
     /// The value of `--keystore`, for the hints about drafts.
     pub(crate) keystore: Option<String>,
     #[cfg(not(target_family = "wasm"))]
     _temporary: Option<tempfile::TempDir>,
+}
+
+/// A logical clock, which tells whether the remembered coins were asked for after a call began.
+#[derive(Debug, Default)]
+pub(super) struct Clock {
+    ticks: AtomicU64,
+    /// The tick at which the coins were asked for.
+    answered: AtomicU64,
+    /// The same if the journal has then accounted for all spends, and otherwise zero.
+    audited: AtomicU64,
+}
+
+impl Clock {
+    /// Returns a number that is higher than all before.
+    pub(super) fn tick(&self) -> u64 {
+        self.ticks.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Notes that the purse holds an answer that was asked for at a tick.
+    pub(super) fn note_answer(&self, asked: u64, is_audited: bool) {
+        self.answered.store(asked, Ordering::Relaxed);
+        self.audited.store(if is_audited { asked } else { 0 }, Ordering::Relaxed);
+    }
+
+    pub(super) fn answered_since(&self, tick: u64, needs_audit: bool) -> bool {
+        if needs_audit { &self.audited } else { &self.answered }.load(Ordering::Relaxed) > tick
+    }
 }
 
 impl Wallet {
@@ -90,6 +121,8 @@ impl Wallet {
             chain,
             keys,
             queue: Queue::default(),
+            clock: Clock::default(),
+            calls: Mutex::default(),
             regime: Mutex::new(Regime::Journal),
             keystore: None,
             #[cfg(not(target_family = "wasm"))]
@@ -223,7 +256,7 @@ impl Wallet {
             // Without a count, a search that finds no use leaves no record.
             self.counter.raise(host, self.keys.listed, 0).await?;
         }
-        let (owners, survey) = self.search().await?;
+        let (owners, survey) = self.search_at_least(self.extent().await?, Recheck::Active).await?;
         self.chain.ensure_recent(&survey.view)?;
         if self.keys.can_grow() {
             self.counter.notes(host).await?.ensure_counted(self.keys.capacity())?;

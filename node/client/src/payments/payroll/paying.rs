@@ -143,7 +143,7 @@ impl Progress<'_> {
                         return Ok(Some(paid));
                     }
                 }
-                Err(PayFailure { error, cause: None }) => self.catch_up(error).await?,
+                Err(PayFailure { error, cause: None, .. }) => self.catch_up(error).await?,
                 Err(failure) => return Err(failure),
             }
         }

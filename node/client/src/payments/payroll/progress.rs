@@ -266,7 +266,7 @@ impl<'a> Progress<'a> {
         loop {
             let mut open = if self.files.lock.is_some() { journal.lock().await? } else { journal.peek().await? };
             let mut record = open.take(|record| !record.is_foreign && record.has_id_of(&probe));
-            if let Some(mut found) = record.take() {
+            if let Some(found) = record.take() {
                 let is_single = !found.facts.is_part && self.old_parts == 0 && found.facts.key != closing_key();
                 if is_single && self.tally.as_one_order().is_none_or(|whole| whole.key() != found.facts.key) {
                     return Err(Error::IdInUse(self.tally.id.clone()));
@@ -280,10 +280,7 @@ impl<'a> Progress<'a> {
                 };
                 winner.iter().for_each(|paid| _ = self.note(paid, true));
                 match (winner, found.is_idle()) {
-                    (Some(paid), true) => {
-                        journal.prove(&mut found, &paid).await?;
-                        journal.remove(found).await?;
-                    }
+                    (Some(paid), true) => journal.finish(found, &paid).await?,
                     (None, true) if is_over => journal.remove(found).await?,
                     (None, _) if !is_over => record = Some(found),
                     _ => {}
@@ -307,7 +304,7 @@ impl<'a> Progress<'a> {
         due.retain(|attempt| attempt.body.outpoints().all(|coin| !self.spent.contains(coin)));
         for attempt in &due {
             let record = record.get_or_insert_with(|| {
-                let mut record = open.begin(&probe.key());
+                let mut record = Record::begin();
                 record.assign(&Order { outputs: without_change(&attempt.body).to_vec(), ..probe.clone() });
                 record.facts.stage = Stage::Reserved;
                 record.facts.tried_ms = self.wallet().chain().now_ms();

@@ -70,7 +70,8 @@ pub struct Client {
 }
 
 fn request(id: usize, method: &str, params: &Value) -> String {
-    format!(r#"{{"jsonrpc":"2.0","id":{id},"method":{},"params":{params}}}"#, json!(method))
+    let [method, params] = [&json!(method), params].map(crate::json::text);
+    format!(r#"{{"jsonrpc":"2.0","id":{id},"method":{method},"params":{params}}}"#)
 }
 
 /// Returns the result or the error in a response.
@@ -178,23 +179,32 @@ impl Client {
         let mut left = self.node_count();
         loop {
             let turn = self.turn();
-            let error = match ask().await {
-                Err(error) if error.is_of_one_node() => error,
-                answer => return answer,
-            };
-            // A call may have passed over a node that is down, and that has the blocks.
-            if self.turn() != turn && self.node_count() > 1 && matches!(error, Error::MissingBlocks { .. }) {
-                other.get_or_insert_with(|| self.unreachable(turn, format!("it failed, and {error}")).into());
-            }
-            self.leave(turn);
             left -= 1;
-            match error {
-                Error::MissingBlocks { .. } if left == 0 => return Err(other.unwrap_or(error)),
-                Error::MissingBlocks { .. } => {}
-                _ if left == 0 => return Err(error),
-                _ => other = Some(error),
+            match ask().await {
+                Err(error) => self.pass_over(error, turn, left, &mut other)?,
+                answer => return answer,
             }
         }
+    }
+
+    /// Leaves a node that has failed, or returns the error of [`at_any_node`](Self::at_any_node) if no other is `left` or
+    /// could help. `other` keeps an error that is not about missing blocks.
+    fn pass_over(&self, error: Error, turn: usize, left: usize, other: &mut Option<Error>) -> Result<(), Error> {
+        if !error.is_of_one_node() {
+            return Err(error);
+        }
+        // A call may have passed over a node that is down, and that has the blocks.
+        if self.turn() != turn && self.node_count() > 1 && matches!(error, Error::MissingBlocks { .. }) {
+            other.get_or_insert_with(|| self.unreachable(turn, format!("it failed, and {error}")).into());
+        }
+        self.leave(turn);
+        match error {
+            Error::MissingBlocks { .. } if left == 0 => return Err(other.take().unwrap_or(error)),
+            Error::MissingBlocks { .. } => {}
+            _ if left == 0 => return Err(error),
+            _ => *other = Some(error),
+        }
+        Ok(())
     }
 
     pub(crate) fn unreachable(&self, turn: usize, why: impl ToString) -> RpcFailure {

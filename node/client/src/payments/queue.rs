@@ -1,7 +1,7 @@
-//! Lets the calls on one wallet choose their coins in turn, first come, first served.
+//! Lets the calls of one process take turns, first come, first served.
 //!
-//! The journal's lock keeps payments apart, and this queue only saves work. Without it, each waiting call would poll that
-//! lock, through the storage queue that the lock's holder needs too, and ask the node for coins that are not there yet.
+//! Claims on files keep processes apart. Without a queue, each waiting call would poll such a claim, through the storage
+//! queue that its holder needs too, and ask the node for coins that are not there yet.
 
 use crate::host::Host;
 use futures::channel::oneshot;
@@ -13,13 +13,14 @@ use std::time::Duration;
 
 /// A fair lock without data.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(crate) struct Queue {
     /// The waiting calls, oldest first, or `None` if no call has the turn.
     waiting: Mutex<Option<VecDeque<oneshot::Sender<()>>>>,
 }
 
 /// A place in the queue. Dropping it passes the turn on, if it has that.
-pub(super) struct Place<'a> {
+#[derive(Debug)]
+pub(crate) struct Place<'a> {
     queue: &'a Queue,
     /// The signal for its turn, until that has come.
     signal: Option<oneshot::Receiver<()>>,
@@ -42,15 +43,16 @@ impl Queue {
     }
 
     /// Waits for the turn, but no longer than `time_limit`.
-    pub(super) async fn turn_within(&self, host: &dyn Host, time_limit: Duration) -> Option<Place<'_>> {
-        match select(pin!(self.turn()), host.sleep(time_limit)).await {
+    pub(crate) async fn turn_within(&self, host: &dyn Host, time_limit: Duration) -> Option<Place<'_>> {
+        // Most calls need not wait, and then set no timer.
+        match select(pin!(self.turn()), pin!(async { host.sleep(time_limit).await })).await {
             Either::Left((turn, _)) => Some(turn),
             Either::Right(_) => None,
         }
     }
 
     /// Waits until all earlier calls have had their turn. A dropped future leaves the queue.
-    async fn turn(&self) -> Place<'_> {
+    pub(crate) async fn turn(&self) -> Place<'_> {
         let mut place = self.join();
         if let Some(signal) = &mut place.signal {
             let _ = signal.await;
