@@ -202,6 +202,7 @@ test("a payer gets the answer that it has paid for, although the price has chang
   const underWay = await prepay(ann, url);
   await shop.restart(sellerArguments(to, clerk.url, "0.02"));
   assert.equal(await numberOf(ann.buy(order)), number);
+  assert.equal(await numberOf(ann.buy({ ...order, maxPrice: PRICE })), number);
   assert.equal(await present(url, underWay), "invalid_amount");
   assert.equal(await net.money(to), 2n * PRICE);
 });

@@ -59,10 +59,15 @@ export class Payer {
     offer ??= await this.offer(url);
     if (!isOffer(offer, this.network)) throw new Error(`\`offer\` is none for ${this.network}`);
     const amount = BigInt(offer.amount);
-    if (amount > maxPrice) throw new Error(`${url} costs ${formatAmount(amount)} TIME, which is above the limit`);
     // The URL is a part of it, so that no seller learns the secret of another's sale.
     const secret = createHmac("sha256", this.wallet.phrase()).update(JSON.stringify(["x402", id, url])).digest("hex");
-    const txid = await this.#pay({ id, to: offer.payTo, amount, memo: memoOf(secret), maxFee });
+    const order = { id, to: offer.payTo, amount, memo: memoOf(secret), maxFee };
+    // Without a fee nothing new can be paid, but an earlier payment of the id still gets its answer.
+    const txid = amount <= maxPrice
+      ? await this.#pay(order)
+      : await this.#pay({ ...order, maxFee: 0n }).catch((cause) => {
+        throw new Error(`${url} costs ${formatAmount(amount)} TIME, which is above the limit`, { cause });
+      });
     const payment = toHeader({ x402Version: 2, resource: { url }, accepted: offer, payload: { txid, secret } });
     for (const pauses = [...PAUSES_MS];; await sleep(pauses.shift())) {
       const response = await get(url, { "payment-signature": payment }).catch((cause) => {
