@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
-import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
@@ -124,9 +124,9 @@ test("a module that cannot be loaded is named, and the caller can pass it", asyn
 test("a bundle that has lost the module's URL is told to pass the module", async () => {
   // A bundler that makes a classic script leaves `import.meta` empty.
   const cwd = directory();
-  cpSync(join(PACKAGE, "src"), cwd, { recursive: true });
+  const bundle = readFileSync(join(PACKAGE, "src/browser.js"), "utf8");
   writeFileSync(join(cwd, "package.json"), '{"type": "module"}');
-  writeFileSync(join(cwd, "api.js"), readFileSync(join(cwd, "api.js"), "utf8").replace("import.meta.url", "undefined"));
+  writeFileSync(join(cwd, "browser.js"), bundle.replace("import.meta.url", "undefined"));
   await fails((await import(join(cwd, "browser.js"))).parseAmount("1"), "module", "pass it to load()");
 });
 
@@ -141,10 +141,8 @@ test("the package exports what it declares, and is as small as its README says",
     /^export (?:const|class|function) (\w+)/gm,
   );
   assert.deepEqual(Object.keys(timecoin), [...declared].map((match) => match[1]).sort());
-  const sources = readdirSync(join(PACKAGE, "src")).filter((name) => !/^(node|file)/.test(name));
-  const files = ["timecoin.wasm", ...sources.map((name) => `src/${name}`)].map((name) =>
-    readFileSync(join(PACKAGE, name))
-  );
+  // The nodes serve no other file of `src`, so the tests in a browser show that these two suffice.
+  const files = ["timecoin.wasm", "src/browser.js"].map((name) => readFileSync(join(PACKAGE, name)));
   const size = (compress) => files.reduce((sum, file) => sum + compress(file).length, 0);
   const gzip = size((file) => gzipSync(file, { level: 9 }));
   const brotli = size(brotliCompressSync);

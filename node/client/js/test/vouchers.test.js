@@ -44,7 +44,7 @@ test("the public endpoint serves each file of the pages, compressed and with a p
     const path of [
       "timecoin.wasm",
       ...inside("wallet").filter((path) => !/(src|br)$/.test(path)),
-      ...inside("src").filter((path) => !/\/(node|file)/.test(path)),
+      "src/browser.js",
     ]
   ) {
     const response = await fetch(`${net.endpoint}/${path}`, { headers: { "accept-encoding": "gzip" } });

@@ -24,14 +24,7 @@ macro_rules! embedded {
 
 const EMBEDDED: &[(&str, &[u8])] = embedded![
     "timecoin.wasm",
-    "src/api.js",
     "src/browser.js",
-    "src/client.js",
-    "src/core.js",
-    "src/database.js",
-    "src/endpoint.js",
-    "src/error.js",
-    "src/tabs.js",
     "wallet/checkout.html",
     "wallet/checkout.js",
     "wallet/icon.svg",
