@@ -30,6 +30,7 @@ pub struct Counts {
     pub posts: usize,
     pub appends: usize,
     pub bytes_read: usize,
+    pub bytes_received: usize,
 }
 
 impl fmt::Debug for Process {
@@ -140,6 +141,7 @@ impl Host for Process {
                     Err("timeout")
                 }
             };
+            self.counts.lock().unwrap().bytes_received += reply.as_ref().map_or(0, |reply| reply.body.len());
             reply.map_err(|why| RpcFailure::Unreachable { url: format!("node {node}"), why: why.to_owned() })
         })
     }

@@ -244,3 +244,18 @@ fn no_lost_file_makes_an_id_pay_again() {
         assert!(whole.keys().all(|path| world.state().files.contains_key(path)));
     });
 }
+
+/// Each payment downloaded the last 99, to look for those of copies.
+#[test]
+fn without_id_coins_a_payment_downloads_as_much_after_110_others_as_after_40() {
+    play_under(Rules::NoCoins, 0, async |world| {
+        let (wallet, process) = wallet_at(world, "first").await;
+        let mut downloads = Vec::new();
+        for number in 0..120 {
+            wallet.pay(&call(number)).await.unwrap();
+            downloads.push(process.take_counts().bytes_received);
+        }
+        let [early, late] = [40, 110].map(|first| downloads[first..first + 10].iter().min().unwrap());
+        assert!(*late < early * 6 / 5, "{early} bytes at first, and {late} at last");
+    });
+}

@@ -33,6 +33,8 @@ use timecoin_protocol::transaction::{Lock, TransactionBody};
 
 /// Name of the file with the [`Progress`], in the journal's directory.
 const FILE: &str = "accounted.json";
+/// Number of transactions that a check asks for first. Usually only those of the last blocks are new.
+const FIRST_PAGE: usize = 24;
 
 /// The spends that are accounted for. Without the file, the check begins at the wallet's birth.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,7 +163,7 @@ impl Wallet {
     async fn list_spends(&self, owners: &[Owner], from: u64) -> Result<Listing, Error> {
         // From any block but the genesis, which has no spends, a long list first asks which addresses were active.
         let from = from.max((owners.len() > FEW_ADDRESSES).into());
-        self.chain.list(Query { from, first_page: PROOFS_AT_ONCE, ..Query::new(owners, Extent::ALL) }).await
+        self.chain.list(Query { from, first_page: FIRST_PAGE, ..Query::new(owners, Extent::ALL) }).await
     }
 
     /// Returns the newest spends that may have paid an id, with their contents if the node still has them.
