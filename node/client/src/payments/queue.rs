@@ -44,7 +44,7 @@ impl Queue {
 
     /// Waits for the turn, but no longer than `time_limit`.
     pub(crate) async fn turn_within(&self, host: &dyn Host, time_limit: Duration) -> Option<Place<'_>> {
-        // Most calls need not wait, and then set no timer.
+        // The timer is created lazily, since the turn is usually free.
         match select(pin!(self.turn()), pin!(async { host.sleep(time_limit).await })).await {
             Either::Left((turn, _)) => Some(turn),
             Either::Right(_) => None,

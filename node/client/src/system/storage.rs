@@ -132,7 +132,7 @@ impl Storage {
             let text = |bytes: &[u8]| {
                 decode(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into(), |mut text| take(&mut *text))
             };
-            // These files hold no secret, so their buffers are not wiped.
+            // State files hold no keys, so taking the buffers saves the time of wiping them.
             Ok(bytes.map(|mut bytes| text(&take(&mut *bytes))))
         })
     }

@@ -1,7 +1,7 @@
 //! Lets a plain payment do without calls to a node, or make them without the journal's lock.
 //!
 //! **An order with an id coin may try remembered coins. Any other needs an answer that was asked for after it began.**
-//! The tries of an id conflict whichever money they spend, so a wrong guess costs only time: the node refuses it, and the
+//! The tries of an id conflict whichever money they spend, so a wrong guess cannot pay twice: the node refuses it, and the
 //! call goes on as a retry. The tries of another order must share their first coin, which therefore has to exist.
 //!
 //! Calls that wait together thus share one answer, and an open wallet with ids needs none.
@@ -71,7 +71,7 @@ impl Wallet {
     /// Returns the changes that make the journal remember a node's answer.
     pub(super) fn remember(&self, open: &Open<'_>, offer: &Offer, resumed: Option<&Record>) -> Entries {
         let prices = Prices { rule_set: offer.rule_set, fee_rate: offer.fee_rate, time_ms: self.chain.now_ms() };
-        // These may be spent at any moment, and their payment's line may reach the log first.
+        // Coins of open records stay out: if their payment's result reached the log first, this would revive them.
         let mut taken = coins_of(open, |_| true);
         resumed.into_iter().flat_map(Record::coins).for_each(|coin| _ = taken.insert(coin));
         open.refill(prices, offer.coins.iter().filter(|coin| !taken.contains(&coin.outpoint)).copied().collect())

@@ -243,7 +243,7 @@ impl Wallet {
                         self.queue.turn_within(self.chain.host(), GROUP_WAIT).await;
                     }
                     change.commit().await?;
-                    // It holds the journal's lock.
+                    // The change holds the journal's lock, which must not cover the request.
                     drop(change);
                     let sending = Box::pin(self.send(run, record, (is_guess, is_repeated, has_others), wait, observer));
                     match self.keeping_turn(turn, sending).await? {
