@@ -113,7 +113,7 @@ impl Bench {
             "outputs" => self.fill(range, owner).await,
             "address" => self.fill(range, |_| owner(0)).await,
             "pool" => {
-                while self.node.view.pool.len() < range.end {
+                while self.node.view.payments().pool().len() < range.end {
                     let payments: Vec<_> = (0..100).map(|to| self.payment([owner(to + 1)])).collect();
                     let sent = payments.into_iter().map(|payment| self.node.view.submit(payment, false));
                     futures::future::try_join_all(sent).await.unwrap();
@@ -139,9 +139,9 @@ impl Bench {
         for first in range.step_by(FAN_OUT) {
             let payment = self.payment((first..first + FAN_OUT).map(owner));
             self.node.view.submit(payment, false).await.unwrap();
-            self.until(|node| node.view.pool.len() < 400).await;
+            self.until(|node| node.view.payments().pool().len() < 400).await;
         }
-        self.until(|node| node.view.pool.is_empty()).await;
+        self.until(|node| node.view.payments().pool().next().is_none()).await;
         // Wait for the last checkpoint, until the process is nearly idle.
         let mut before = Duration::ZERO;
         while usage().0 - before > Duration::from_millis(100) {

@@ -1,5 +1,41 @@
 //! The limits that several modules share, or that depend on each other. Each other one stands beside the code
 //! that it bounds, and the protocol's are in `timecoin_protocol::bounds`.
+//!
+//! # Queues
+//!
+//! The swarm never waits for a queue. Dropping a peer's message costs only time, since a node can request everything
+//! that it needs again. The metric `timecoin_dropped_total` counts a loss under the `kind` in parentheses. Besides
+//! these queues, QUIC buffers up to 10 MB per connection.
+//!
+//! | Queue from peers | Limit | When it is full |
+//! |---|---|---|
+//! | unverified gossip of one peer | 4 MiB of votes, 1 MiB of transactions | That peer's further messages are ignored (`gossip`). |
+//! | gossip awaiting a verdict | 8,192 messages, 7 s | The oldest is ignored, and so not forwarded (`gossip`). |
+//! | verifiers, urgent: votes, proposals, responses | 4,096 messages, 128 MiB | Gossip is ignored. A response is dropped, and its request fails (`gossip`, `answers`). |
+//! | verifiers, bulk: transactions, announcements | 4,096 messages, 32 MiB | Gossip is ignored. A local caller gets "busy" (`gossip`). |
+//! | driver, urgent | 4,096 inputs, 128 MiB | Verifiers wait, so their own queue fills. Peers' requests are refused, and answers to polls are dropped (`requests`, `answers`). |
+//! | driver, bulk | 4,096 inputs, 16 MiB | Verifiers wait. One verifier takes only urgent messages, so consensus continues. |
+//! | verified announcements | 1,024 | The announcement is ignored; validators repeat theirs (`announcements`). |
+//! | unanswered requests of peers | 4,096 from validators; 128 from others, at most half from one peer | The request is refused (`requests`). |
+//! | reads of blocks for peers | 4 at once | The request is refused (`requests`). |
+//!
+//! | Queue to peers | Limit | When it is full |
+//! |---|---|---|
+//! | commands for the swarm | 8,192 | Gossip and responses are dropped. A request fails at once (`commands`). |
+//! | requests in flight to one peer | 64 | A further request fails at once. |
+//! | unread responses of one peer, besides blocks | 4 MiB; 32 MiB for a validator | That peer's requests are refused (`requests`). |
+//! | unread responses of all peers | 256 MiB, half of it for non-validators | Requests are refused, and the ordinary peer with the most unread bytes is disconnected (`requests`). |
+//! | unsent votes for one peer | 256 messages | The peer misses votes, and requests them. |
+//!
+//! | Queue for local work | Limit | When it is full |
+//! |---|---|---|
+//! | pending turns | 32 | The driver waits for the writer. |
+//! | blocks not yet in the ledger file | 256 blocks, 500,000 rows | The writer waits for the running checkpoint. Nothing is dropped. |
+//! | payments in progress (`view/backlog.rs`) | 100 to 300 ms of work (P-8) | Callers get "busy", unless they pay more. Peers are still served. |
+//! | calls for the driver | 1,024 | The caller gets "busy". |
+//! | events for one subscriber | 32,768 | The subscriber loses the oldest, and is notified (`news`, for the metrics' own subscriber). |
+//! | long polls of pages | 512 | The browser is told to retry later. |
+//! | log lines for one stream | 1 MiB | Lines are dropped; `timecoin_log_lines_dropped_total` counts them. |
 
 /// Capacity of the driver's input queue. If it is full, verifiers block and their own queue fills.
 pub const DRIVER_INPUTS_MAX: usize = 4_096;

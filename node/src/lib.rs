@@ -55,7 +55,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, [`platform`], `http_server`, [`version`], [`clock`], [`wallet`], [`config`] |
+//! | basics | [`bounds`], [`exit`], [`failure`], `mutex`, `recent`, [`platform`], `http_server`, [`version`], [`clock`], [`wallet`], [`config`] |
 //! | disk and wire | [`store`], `relaunch`, [`network`] |
 //! | published state | [`view`], and `status`, which puts it into words |
 //! | pipeline | [`masternodes`], [`sync`], [`verify`], [`driver`] |
@@ -73,6 +73,7 @@ pub use failure::Reason;
 mod http_server;
 mod mutex;
 mod query;
+mod recent;
 mod relaunch;
 mod status;
 #[cfg(test)]

@@ -4,6 +4,19 @@
 //! consensus rules (`SPEC.md` L-*). The others only bound what a peer can make a node store.
 //!
 //! The ledger's constants here are those of rule set 1. [`crate::rules`] has the later ones.
+//!
+//! # Queues
+//!
+//! After every turn, the simulation checks the limits that `engine/usage.rs` lists.
+//!
+//! | Queue in the engine | Limit | When it is full |
+//! |---|---|---|
+//! | pool | 10,000 non-final payments, 300 MB (configurable) | A payment with a higher fee rate evicts the cheapest; others are refused. Payments that this node voted for stay. |
+//! | payments with an unknown parent | 1,024, for 30 s | The oldest is dropped. |
+//! | polls in flight | 32 | Further conflicts wait for 100 ms and try again. |
+//! | votes for the next epoch | 1,024 batches, 65,536 votes | Further votes are dropped, and requested in that epoch. |
+//! | blocks that arrived out of order | 32 MiB, for 60 s | The highest are dropped and requested again. |
+//! | evidence awaiting a block | 8 MiB | Further evidence is ignored. |
 
 /// Largest encoded transaction, in bytes (L-2).
 pub const TRANSACTION_BYTES_MAX: usize = 16 * 1024;

@@ -9,6 +9,7 @@ mod overwriting;
 mod rolling_upgrade;
 mod scale;
 mod simulation;
+mod skips;
 mod slower_link;
 mod stop;
 mod support;

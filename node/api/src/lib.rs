@@ -31,6 +31,7 @@ mod status;
 mod transaction;
 mod unique_names;
 mod validator;
+mod validator_table;
 
 pub use address::*;
 pub use chain::*;
@@ -45,3 +46,4 @@ pub use status::*;
 pub use transaction::*;
 pub use unique_names::check_unique_names;
 pub use validator::*;
+pub use validator_table::*;

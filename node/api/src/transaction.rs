@@ -1,6 +1,6 @@
 //! Transactions, and the results of sending them.
 
-use crate::status::{Status, StatusName, Times};
+use crate::status::{FinalityWithReceipt, Status, StatusName, Times};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -256,4 +256,15 @@ pub enum Submission {
     Accepted(Txid),
     /// The reason for a refusal.
     Refused(Failure),
+}
+
+/// The result of submitting one of several transactions, and waiting for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[non_exhaustive]
+pub enum Settlement {
+    /// The status, which is final, committed or rejected.
+    Status(Box<FinalityWithReceipt>),
+    /// The reason for a refusal or a timeout.
+    Failed(Failure),
 }

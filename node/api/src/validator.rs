@@ -186,6 +186,12 @@ results! {
         pub first_block: Option<Height>,
         /// The time of that block, or of the network's start for block 1, in milliseconds.
         pub first_block_ms: Option<u64>,
+        /// The room for blocks and their index rows (`node.prune`), in bytes; null if there is no such limit.
+        pub prune_bytes: Option<u64>,
+        /// The estimated part of that room in use. The last 12 epochs can exceed it.
+        pub prune_used_bytes: Option<u64>,
+        /// The reason why this node might not start again if it were stopped now, such as a missing file.
+        pub start_obstacle: Option<String>,
     }
 
     /// The state of consensus, and the network's fixed parameters.

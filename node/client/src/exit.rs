@@ -19,6 +19,8 @@ pub enum Exit {
     Unreachable = 5,
     /// An id is used, and no node has the receipt that shows how.
     OutcomeUnknown = 7,
+    /// The network needs this validator, so payments pause whenever it stops.
+    Needed = 8,
 }
 
 impl Exit {
@@ -49,8 +51,9 @@ mod tests {
             Exit::Database,
             Exit::Unreachable,
             Exit::OutcomeUnknown,
+            Exit::Needed,
         ]
         .map(Exit::code);
-        assert_eq!(codes, [0, 1, 2, 3, 4, 5, 7]);
+        assert_eq!(codes, [0, 1, 2, 3, 4, 5, 7, 8]);
     }
 }

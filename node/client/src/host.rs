@@ -3,6 +3,9 @@
 //! No other module of the core does I/O. [`Client::new`](crate::Client::new) uses the operating
 //! system as host; a browser or a simulator passes its own to
 //! [`Client::with_host`](crate::Client::with_host).
+//!
+//! The host is a trait object, and the platform a `cfg`. So types stay free of parameters, and no feature can switch a
+//! documented item off.
 
 use crate::{Error, RpcFailure};
 use std::fmt::Debug;

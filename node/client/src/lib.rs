@@ -16,7 +16,7 @@
 //! |---|---|
 //! | plumbing | `exit`, `json`, `codec`, `safeguard`, `platform`, `text` |
 //! | keys | `networks`, `keys` |
-//! | RPC | `error`, `host`, `rpc` |
+//! | RPC | `error`, `host`, `locks`, `rpc` |
 //! | light client | `chain` |
 //! | payments | `payments` |
 //! | front ends | `advice`, `system`, `cli`, `bridge`, `sim` |
@@ -56,6 +56,7 @@ pub mod exit;
 pub mod host;
 mod json;
 mod keys;
+mod locks;
 pub mod networks;
 mod payments;
 #[cfg(not(target_family = "wasm"))]

@@ -41,10 +41,13 @@ impl NetworkDirectory {
 
     /// Creates a network with the given block time, in milliseconds.
     pub fn with_blocks(validators: u8, block_ms: u64, epoch_blocks: u64) -> Self {
+        Self::with_flags(&format!("--block-time {block_ms} --epoch-blocks {epoch_blocks} --validators {validators}"))
+    }
+
+    /// Creates a network with these flags of `timed init`.
+    pub fn with_flags(flags: &str) -> Self {
         let network = Self(tempfile::tempdir().unwrap());
-        let init = format!(
-            "init --output net --block-time {block_ms} --epoch-blocks {epoch_blocks} --validators {validators}"
-        );
+        let init = format!("init --output net {flags}");
         run(command(timed()).args(init.split(' ')).current_dir(&network.0)).ok();
         remove_bootstrap(&network.path("genesis.toml"));
         network

@@ -129,6 +129,9 @@ fn line_of(text: &str, offset: usize) -> usize {
     text.bytes().take(offset).filter(|byte| *byte == b'\n').count().saturating_add(1)
 }
 
+/// The variable that names the configuration file, and so is no setting.
+pub(crate) const CONFIG_VARIABLE: &str = "TIMED_CONFIG";
+
 /// Reads the variables that begin with `TIMED_` and ignores all others.
 pub(super) fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Layer {
     let mut layer = Layer::default();
@@ -136,7 +139,7 @@ pub(super) fn environment(variables: impl IntoIterator<Item = (String, String)>)
         // The first name in a `.env` file may start with a byte-order mark.
         let variable = clean_text(&variable).to_owned();
         let Some(rest) = variable.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
-        if super::kubernetes::is_service_link(&variable, &text) {
+        if variable == CONFIG_VARIABLE || super::kubernetes::is_service_link(&variable, &text) {
             continue;
         }
         let name = rest.to_lowercase().replace("__", ".");

@@ -30,6 +30,7 @@ pub use error::{ConfigError, Fault, Origin, Problem};
 pub(crate) use genesis::is_json;
 pub use genesis::{GenesisFile, read_genesis};
 pub use keys::{ENVIRONMENT_PREFIX, Key, Kind, nearest_of};
+pub(crate) use layers::CONFIG_VARIABLE;
 pub use layers::{Override, Value};
 pub use load::{Effective, Sources, load, process_environment};
 pub(crate) use networks::public_network;

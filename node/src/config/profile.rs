@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use timecoin_client::text::is_steering;
+use timecoin_client::text::{clean_text, is_steering};
 
 /// Maximum length of a name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
@@ -25,6 +25,17 @@ impl Profile {
     /// Returns the profile unless it is empty or invalid. Every profile from a peer or a file passes here.
     pub(crate) fn checked(self) -> Option<Self> {
         (self != Self::default() && is_name(&self.name) && is_contact(&self.contact)).then_some(self)
+    }
+
+    /// Parses a name that an operator has typed.
+    pub(crate) fn name_of(text: &str) -> Result<String, String> {
+        Some(clean_text(text).to_owned()).filter(|it| is_name(it)).ok_or_else(|| format!("it must be {NAME_FORMAT}"))
+    }
+
+    /// Parses a contact that an operator has typed.
+    pub(crate) fn contact_of(text: &str) -> Result<String, String> {
+        let contact = Some(clean_text(text).to_owned()).filter(|it| is_contact(it));
+        contact.ok_or_else(|| format!("it must be {CONTACT_FORMAT}"))
     }
 }
 

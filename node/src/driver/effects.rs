@@ -160,7 +160,7 @@ impl EffectHandler {
     fn resend_stranded(&mut self, now: Time) {
         let swarm = &self.view.swarm;
         let Some(uplink_since) = swarm.position.load().uplinks.iter().map(|(_, since)| *since).max() else { return };
-        let due = self.rebroadcast.stranded.due(now, uplink_since, &self.view.pool);
+        let due = self.rebroadcast.stranded.due(now, uplink_since, &self.view.payments());
         if !due.is_empty() {
             // Encode the payments as gossip messages, with `now + 1` as a nonce. The periodic rebroadcast uses `now`,
             // and may have just sent the same payments. With the same nonce our message could be identical, and
@@ -219,7 +219,7 @@ impl EffectHandler {
 
     fn request(&self, id: RequestId, destination: Destination, request: &Request) -> Option<RequestId> {
         let kind = request.kind();
-        if crate::sync::supersedes(&self.view, self.readers.lag(), request) {
+        if crate::sync::supersedes(&self.view, request) {
             return Some(id);
         }
         let Some(peer) = self.resolve(destination) else { return Some(id) };

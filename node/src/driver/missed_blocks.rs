@@ -126,7 +126,7 @@ impl MissedBlocks {
         if block_ms >= view.started_at.millis() || age_ms < BEHIND_MS_MIN {
             self.count_waits(view);
         }
-        let is_signing = matches!(view.gauges.load().signing, Signing::Enabled);
+        let is_signing = matches!(view.standing.load().gauges.signing, Signing::Enabled);
         let index = if is_signing { view.validator.and_then(|key| parent_signers.index_of(&key)) } else { None };
         let Some((index, commit)) = index.zip(block.block.parent_commit.as_ref()) else {
             (self.period, self.present_since_ms, self.cause) = (None, None, None);

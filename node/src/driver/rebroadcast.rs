@@ -43,6 +43,7 @@ impl Rebroadcast {
         let pause_ms = self.due.get(&(at, txid)).copied().unwrap_or_default();
         let sent_at = Time(at.0.saturating_sub(pause_ms.saturating_mul(1_000)));
         self.schedule(txid, sent_at, REBROADCAST_FIRST_MS);
+        self.stranded.urge(txid);
         true
     }
 

@@ -1,20 +1,16 @@
-//! Updates the view's pool, outcomes, gauges and events, in order and only after the changes are
+//! Updates the view's payments, standing and events, in order and only after the changes are
 //! durable.
 
 use super::consensus::Consensus;
 use super::missed_blocks::MissedBlocks;
 use super::settled::{Report, Settled};
 use super::summary::Summary;
-use crate::bounds::OUTCOMES_MAX;
 use crate::status::quorum::is_own_quorum;
 use crate::status::signing::{Outlook, remedy};
-use crate::sync::{Lag, PeerHeights};
-use crate::view::{Arrival, Outcome, PoolEntry, View, ViewEvent};
-use dashmap::Entry;
+use crate::sync::PeerHeights;
+use crate::view::{Arrival, Outcome, Payments, PoolEntry, Standing, View, ViewEvent};
 use hashbrown::HashMap;
-use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::CommittedBlock;
@@ -25,10 +21,10 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::ValidatorSet;
 
-/// Maximum number of events that are sent to subscribers in a row.
+/// Maximum number of events that are sent to subscribers together.
 const EVENT_BATCH_MAX: usize = 1_024;
 
-/// The only writer of the view's pool, outcomes, state and gauges.
+/// The only writer of the view's payments, state and standing.
 #[derive(Debug)]
 pub struct ViewWriter {
     view: Arc<View>,
@@ -36,9 +32,6 @@ pub struct ViewWriter {
     state: Arc<ChainState>,
     /// Final payments that are not shown as such yet, by the parent that they wait for. All are in the pool.
     awaiting_parent: HashMap<Txid, Vec<Txid>>,
-    lag: Lag,
-    /// Outcomes in arrival order, for evicting the oldest.
-    finished: VecDeque<Txid>,
     /// The transaction finalized by the last event.
     just_final: Option<(Txid, Outcome)>,
     settled: Settled,
@@ -61,8 +54,6 @@ impl ViewWriter {
             signers: Arc::clone(&state.signers.validators),
             state,
             awaiting_parent: HashMap::new(),
-            lag: Lag::default(),
-            finished: VecDeque::new(),
             just_final: None,
             settled: Settled::default(),
             unsent_events: Vec::new(),
@@ -73,12 +64,7 @@ impl ViewWriter {
 
     /// Returns a transaction of the published pool, and its status.
     pub(super) fn pooled(&self, txid: &Txid) -> Option<(Arc<Transaction>, Status)> {
-        self.view.pool.get(txid).map(|entry| (Arc::clone(&entry.transaction), entry.status.clone()))
-    }
-
-    /// Returns the published distance from the peers.
-    pub(super) const fn lag(&self) -> Lag {
-        self.lag
+        self.view.payments().pooled(txid).map(|entry| (Arc::clone(&entry.transaction), entry.status.clone()))
     }
 
     /// Publishes the consensus state. Called before the turn's events, so that a block is readable
@@ -99,15 +85,17 @@ impl ViewWriter {
             self.view.arrival.store(Arc::new(self.arrival(state, peer_heights)));
             self.view.last_votes.follow(state);
             self.view.state.store(Arc::clone(&self.state));
-            self.view.participation.store(Arc::clone(&summary.participation));
             self.view.accused.retain(|validator, _| state.is_accusable(validator));
-            self.view.heard.retain(|validator, _| state.is_validator(validator));
         }
-        self.view.catch_up.awaited_tip.store(summary.awaited_tip.unwrap_or_default().0, Ordering::Relaxed);
-        self.view.gauges.store(Arc::new(*gauges));
-        self.lag = peer_heights.publish(&self.view, state, self.date(summary.at).millis());
+        let own = Standing {
+            gauges: *gauges,
+            participation: Arc::clone(&summary.participation),
+            awaited_tip: summary.awaited_tip,
+            ..Standing::default()
+        };
+        peer_heights.publish(&self.view, own, state, self.date(summary.at).millis());
         if let Some(before) = before {
-            self.view.note_attendance(&before, state, self.lag.is_synced, gauges.signing);
+            self.view.note_attendance(&before, state, self.view.is_synced(), gauges.signing);
         }
     }
 
@@ -147,16 +135,18 @@ impl ViewWriter {
         self.settled.take_due(now).into_iter().for_each(|report| self.status(report));
     }
 
-    /// Sends the applied events to subscribers. Sent in a row, they wake each subscriber once, and share its
+    /// Sends the applied events to subscribers. Sent together, they wake each subscriber once, and share its
     /// writes to a socket.
     pub(super) fn announce(&mut self) {
-        self.unsent_events.drain(..).for_each(|event| self.view.announce(event));
+        if !self.unsent_events.is_empty() {
+            self.view.announce(&self.unsent_events.drain(..).collect());
+        }
     }
 
     /// Queues an event that queries already show.
     fn queue(&mut self, event: ViewEvent) {
         self.unsent_events.push(event);
-        // A node that catches up produces more events in one go than the subscribers' channel holds. Send them in
+        // A node that catches up produces more events in one go than a subscriber's queue holds. Send them in
         // portions, so that subscribers can keep up instead of losing events.
         if self.unsent_events.len() >= EVENT_BATCH_MAX {
             self.announce();
@@ -175,8 +165,8 @@ impl ViewWriter {
                 // applied in portions, so that they do not delay new payments. But a status must not wait if clients
                 // would meanwhile see a payment that is in the ledger as undecided or as evicted (P-9).
                 let is_urgent = match status {
-                    Status::Final(Path::Block(_)) if self.view.pool.contains_key(&txid) => true,
-                    Status::Final(Path::Block(_)) | Status::Committed(_) => self.view.outcomes.contains_key(&txid),
+                    Status::Final(Path::Block(_)) => self.view.payments().outcome(&txid).is_some(),
+                    Status::Committed(_) => self.view.payments().left_with(&txid).is_some(),
                     // The other statuses do not come from blocks, so they never arrive in bulk.
                     _ => true,
                 };
@@ -251,7 +241,7 @@ impl ViewWriter {
         let status = admitted.conflict.map_or(Status::Pending, Status::Contested);
         let fee_rate =
             self.state.rules.limits().fee_rate_milli(admitted.fee, admitted.bytes, transaction.body.new_outputs());
-        self.view.backlog.admitted(admitted.txid, fee_rate, self.view.now());
+        let ticket = self.view.backlog.admitted(fee_rate, self.view.now());
         let entry = PoolEntry {
             transaction: Arc::clone(&transaction),
             admitted: admitted.clone(),
@@ -260,8 +250,7 @@ impl ViewWriter {
             prepared_at: None,
             final_at: None,
         };
-        self.view.pool.insert(admitted.txid, entry.clone());
-        self.view.show_entry(admitted.txid, Some(entry));
+        self.view.payments().admit(entry, Some(ticket));
         self.queue(ViewEvent::Admitted(transaction, admitted));
     }
 
@@ -277,34 +266,30 @@ impl ViewWriter {
         let mut due = Vec::new();
         while let Some((txid, status, at)) = first.take().or_else(|| due.pop()) {
             if status == Status::Final(Path::Votes)
-                && let Some(parent) = self.undecided_parent(&txid)
+                && let Some(parent) = undecided_parent(&self.view.payments(), &txid)
             {
                 self.awaiting_parent.entry(parent).or_default().push(txid);
                 continue;
             }
             let children = if is_undecided(&status) { None } else { self.awaiting_parent.remove(&txid) };
             self.apply((txid, status, at));
-            let still_waiting = children.into_iter().flatten().filter(|child| self.is_undecided(child));
+            let still_waiting = children.into_iter().flatten().filter(|child| is_open(&self.view.payments(), child));
             due.extend(still_waiting.map(|child| (child, Status::Final(Path::Votes), at)));
         }
     }
 
-    fn undecided_parent(&self, txid: &Txid) -> Option<Txid> {
-        let (transaction, _) = self.pooled(txid)?;
-        transaction.body.parents().find(|parent| self.is_undecided(parent))
-    }
-
-    /// Returns whether a payment is in the pool, and not shown as final.
-    fn is_undecided(&self, txid: &Txid) -> bool {
-        self.view.pool.get(txid).is_some_and(|entry| is_undecided(&entry.status))
-    }
-
     fn apply(&mut self, (txid, status, at): Report) {
+        let mut payments = self.view.payments();
+        // Do not overwrite an earlier outcome with "expired". A rejected payment may arrive again, wait for an
+        // unknown parent, and expire. The first outcome has the real reason for the rejection.
+        if status == Status::Rejected(RejectReason::Expired) && payments.left_with(&txid).is_some() {
+            return;
+        }
         // Start from what we already know of the transaction, so that its time and cause of finality are kept. That is
         // normally in its pool entry. But a block can report a transaction that was never in the pool, first as final
         // and then as committed. For that case, `just_final` holds the outcome of the first report.
         let just_final = self.just_final.take_if(|(other, _)| *other == txid).map(|(_, outcome)| outcome);
-        let entry = self.view.pool.get_mut(&txid);
+        let (entry, ticket) = payments.edit(&txid).map_or((None, None), |(entry, ticket)| (Some(entry), ticket));
         let known = entry.as_ref().map(|entry| entry.outcome()).or(just_final);
         let mut outcome = known.unwrap_or_else(|| Outcome::new(status.clone()));
         outcome.status = status;
@@ -317,52 +302,29 @@ impl ViewWriter {
             }
             Status::Pending | Status::Contested(_) | Status::Committed(_) | Status::Rejected(_) => {}
         }
-        let has_left = matches!(outcome.status, Status::Committed(_) | Status::Rejected(_));
-        // Consume `entry` here to release its lock on the pool. Otherwise `pool.remove` below would deadlock.
-        let entry = entry.and_then(|mut entry| {
-            if has_left {
-                return None;
-            }
+        if matches!(outcome.status, Status::Committed(_) | Status::Rejected(_)) {
+            payments.finish(txid, outcome.clone());
+        } else if let Some(entry) = entry {
             entry.status = outcome.status.clone();
             (entry.prepared_at, entry.final_at) = (outcome.prepared_at, outcome.final_at);
-            Some(entry.clone())
-        });
-        match outcome.status {
-            Status::Final(_) => self.view.backlog.finished(&txid, self.view.now()),
-            Status::Contested(_) | Status::Rejected(_) => self.view.backlog.forget(&txid),
-            Status::Pending | Status::Prepared | Status::Committed(_) => {}
         }
-        if has_left {
-            // Add the outcome before removing the pool entry, so that readers always find one of them.
-            if !self.finish(txid, outcome.clone()) {
-                return;
-            }
-            self.view.pool.remove(&txid);
+        drop(payments);
+        match (&outcome.status, ticket) {
+            (Status::Final(_), _) => self.view.backlog.finished(ticket, self.view.now()),
+            (Status::Contested(_) | Status::Rejected(_), Some(ticket)) => self.view.backlog.forget(ticket),
+            _ => {}
         }
-        self.view.show_entry(txid, entry);
-        self.queue(ViewEvent::Status { txid, outcome, text: Arc::default() });
+        self.queue(ViewEvent::Status { txid, outcome, text: OnceLock::new() });
     }
+}
 
-    /// Publishes the last outcome of a transaction. Returns `false` if an earlier one stays instead.
-    fn finish(&mut self, txid: Txid, outcome: Outcome) -> bool {
-        let is_expired = matches!(outcome.status, Status::Rejected(RejectReason::Expired));
-        match self.view.outcomes.entry(txid) {
-            // Do not overwrite an earlier outcome with "expired". A rejected payment may arrive again, wait for an
-            // unknown parent, and expire. The first outcome has the real reason for the rejection.
-            Entry::Occupied(_) if is_expired => return false,
-            Entry::Occupied(mut earlier) => *earlier.get_mut() = outcome,
-            Entry::Vacant(place) => {
-                place.insert(outcome);
-                self.finished.push_back(txid);
-            }
-        }
-        if self.finished.len() > OUTCOMES_MAX
-            && let Some(oldest) = self.finished.pop_front()
-        {
-            self.view.outcomes.remove(&oldest);
-        }
-        true
-    }
+fn undecided_parent(payments: &Payments, txid: &Txid) -> Option<Txid> {
+    payments.pooled(txid)?.transaction.body.parents().find(|parent| is_open(payments, parent))
+}
+
+/// Returns whether a payment is in the pool, and not shown as final.
+fn is_open(payments: &Payments, txid: &Txid) -> bool {
+    payments.pooled(txid).is_some_and(|entry| is_undecided(&entry.status))
 }
 
 const fn is_undecided(status: &Status) -> bool {
@@ -395,7 +357,7 @@ mod tests {
                 writer.tell_soon(Time(0), Event::Status { txid, status, at: Time(0) });
             }
         }
-        let status = |txid| writer.view.outcomes.get(&txid).map(|outcome| outcome.status.clone());
+        let status = |txid| writer.view.payments().outcome(&txid).map(|outcome| outcome.status);
         assert_eq!([evicted, other].map(status), [Some(Status::Committed(Height(1))), None]);
     }
 }

@@ -66,7 +66,7 @@ impl Directory {
         let lacks = |member: &Participation| Some(member.key) != own && self.node_of(&member.key).is_none();
         // Until a block has been observed, assume that a validator is active.
         let takes_part = |member: &Participation| member.blocks == 0 || member.signed > 0;
-        self.view.participation.load().iter().any(|member| takes_part(member) && lacks(member))
+        self.view.standing.load().participation.iter().any(|member| takes_part(member) && lacks(member))
     }
 
     /// Refreshes [`Self::nodes`] and the need for relayed votes.

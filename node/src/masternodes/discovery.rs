@@ -8,10 +8,10 @@ use super::pauses::Pauses;
 use super::profiles;
 use crate::bounds::{ANNOUNCE_MAX_MS, DIAL_FIRST_MS, DIAL_MAX_MS, FOLLOWER_PATIENCE_MS, REDIAL_MAX_MS};
 use crate::clock::{self, Clock, ValidatorDates, date};
-use crate::network::{Command, GossipId, LocalAddresses, STORED_ANNOUNCEMENT, is_circuit};
+use crate::network::{Command, GossipId, LocalAddresses, STORED_ANNOUNCEMENT, is_circuit, split_circuit};
 use crate::view::{MasternodeEntry, View};
 use libp2p::{Multiaddr, PeerId};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -72,6 +72,8 @@ pub struct ValidatorDiscovery {
     was_member: bool,
     /// For each validator, the date of the last announcement whose addresses the peer manager has got.
     suggested: HashMap<PublicKey, u64>,
+    /// The nodes and relays in the present validators' announcements, as the peer manager has last heard them.
+    named: HashSet<PeerId>,
 }
 
 /// Events that [`ValidatorDiscovery`] reacts to.
@@ -116,6 +118,7 @@ impl ValidatorDiscovery {
             saved: Saved::default(),
             was_member: false,
             suggested: HashMap::new(),
+            named: HashSet::new(),
         }
     }
 
@@ -236,6 +239,7 @@ impl ValidatorDiscovery {
             self.refresh_at = now.plus_ms(REFRESH_MS);
             self.directory.renew_nodes();
             self.suggest_validators();
+            self.name_announced();
             self.view.swarm.greetings.expire(Instant::now());
             self.compare_dates();
             crate::status::upgrade::refresh(&self.view, date().millis());
@@ -337,6 +341,23 @@ impl ValidatorDiscovery {
             .unzip();
         if !nodes.is_empty() && self.view.swarm.peer_control.suggest(nodes, Vec::new()) {
             self.suggested.extend(dates);
+        }
+    }
+
+    /// Tells the peer manager whom the present announcements name, so that it can give up former validators (N-18).
+    fn name_announced(&mut self) {
+        // Until then, the validators of the last run may be the only way back to the network.
+        if !self.view.is_synced() {
+            return;
+        }
+        let state = self.view.state.load();
+        let mut named = HashSet::new();
+        for entry in self.view.masternodes.iter().filter(|entry| state.is_validator(entry.key())) {
+            named.insert(entry.peer);
+            named.extend(entry.addresses.iter().filter_map(split_circuit).map(|(_, relay)| relay));
+        }
+        if named != self.named && self.view.swarm.peer_control.name_announced(named.clone()) {
+            self.named = named;
         }
     }
 

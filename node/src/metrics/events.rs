@@ -5,7 +5,7 @@ use super::replay::Replay;
 use crate::bounds::{EVENT_COUNT_INTERVAL_MS, latency_buckets};
 use crate::mutex::lock;
 use crate::query::{fallback_name, path_name, reject_kind};
-use crate::view::{Outcome, View, ViewEvent};
+use crate::view::{Outcome, Subscription, View, ViewEvent};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::counter::Counter;
@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use timecoin_protocol::engine::{Path, Status};
 use timecoin_protocol::ledger::BlockDelta;
-use tokio::sync::broadcast::Receiver;
 
 /// Upper bounds of the block interval buckets on every network, in milliseconds.
 const INTERVAL_MS: [u64; 10] = [500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 45_000, 60_000, 120_000];
@@ -50,13 +49,13 @@ fn interval_bounds(block_interval_ms: u64) -> impl Iterator<Item = f64> {
 /// Feeds [`Events`] at intervals and before each scrape.
 #[derive(Clone, Debug)]
 pub struct Feed {
-    state: Arc<Mutex<(Events, Replay, Receiver<ViewEvent>)>>,
+    state: Arc<Mutex<(Events, Replay, Subscription)>>,
     view: Weak<View>,
 }
 
 impl Feed {
     pub fn new(events: Events, view: &Arc<View>) -> Self {
-        Self { state: Arc::new(Mutex::new((events, Replay::default(), view.subscribe()))), view: Arc::downgrade(view) }
+        Self { state: Arc::new(Mutex::new((events, Replay::default(), view.follow()))), view: Arc::downgrade(view) }
     }
 
     /// Counts the events of the view until it is dropped.
@@ -70,7 +69,7 @@ impl Feed {
     fn count(&self) {
         let Some(view) = self.view.upgrade() else { return };
         let (events, replay, subscription) = &mut *lock(&self.state);
-        let lost = ViewEvent::drain(subscription, |event| {
+        let lost = subscription.drain(|event| {
             if replay.includes(&view, event) { events.observe_replayed(event) } else { events.observe(event) }
         });
         view.overload.news.add(lost);
@@ -219,7 +218,6 @@ fn ms_as_seconds(ms: u64) -> f64 {
 mod tests {
     use super::*;
     use prometheus_client::encoding::text::encode;
-    use std::sync::Arc;
     use timecoin_protocol::engine::{Fallback, RejectReason, Time};
     use timecoin_protocol::hash::Txid;
 
@@ -230,7 +228,7 @@ mod tests {
     }
 
     fn event(outcome: Outcome) -> ViewEvent {
-        ViewEvent::Status { txid: Txid([1; 32]), outcome, text: Arc::default() }
+        ViewEvent::Status { txid: Txid([1; 32]), outcome, text: std::sync::OnceLock::new() }
     }
 
     #[test]

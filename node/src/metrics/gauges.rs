@@ -4,7 +4,8 @@ use super::families::{Families, Family};
 use crate::bounds::EPOCHS_KEPT_MIN;
 use crate::config::Profile;
 use crate::network::{Counters, PeerInfo};
-use crate::status::health::{Margin, Report, first_block};
+use crate::query::{rules_text, validator_table};
+use crate::status::health::{Margin, Report, read_data};
 use crate::status::quorum::{Heard, name};
 use crate::status::signing;
 use crate::status::validators::{ValidatorStatuses, Vote};
@@ -17,7 +18,9 @@ use std::fmt::Error;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use timecoin_api::ValidatorRow;
 use timecoin_protocol::engine::Participation;
+use timecoin_protocol::validator::Weight;
 
 /// Maximum length of an exported peer version, in characters.
 const VERSION_CHARS_MAX: usize = 24;
@@ -45,10 +48,10 @@ impl Gauges {
     fn numbers(&self) -> [(Family, u64); 17] {
         let view = &self.view;
         let state = self.view.state.load();
-        let gauges = self.view.gauges.load();
+        let gauges = self.view.standing.load().gauges;
         let heard = Heard::of(view);
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-        let behind = view.peers_height.load(Ordering::Relaxed).saturating_sub(state.height.0);
+        let behind = view.standing.load().peers_height.0.saturating_sub(state.height.0);
         let final_transactions = count(gauges.pool_final);
         [
             (Family::new("block_height", "Height of the last block"), state.height.0),
@@ -140,8 +143,12 @@ impl Gauges {
         let is_archive = self.view.catch_up.is_archive.load(Ordering::Relaxed);
         families.gauge(&Family::new("archive", "1 if `node.archive` is set"), Some(u64::from(is_archive)))?;
         let about = "Time of the block from which on this node has all blocks, in seconds since 1970 UTC";
-        let first = first_block(&self.view).map(|(_, time_ms)| seconds(time_ms));
+        let read = read_data(&self.view);
+        let first = read.as_ref().and_then(|read| read.first_block).map(|(_, time_ms)| seconds(time_ms));
         families.gauge(&Family::with_unit("first_block_timestamp", about, Unit::Seconds), first)?;
+        let about = "Share of `node.prune` that blocks and their index rows use, if it is set";
+        let used = read.and_then(|read| Some(read.prunable_bytes? as f64 / *self.view.disks.prune_bytes.get()? as f64));
+        families.gauge(&Family::new("prune_used_ratio", about), used)?;
         let params = &self.view.genesis.params;
         let kept_ms = params.block_interval_ms.saturating_mul(params.epoch_blocks).saturating_mul(EPOCHS_KEPT_MIN);
         let about = "Nominal duration of the 12 epochs whose blocks no node prunes";
@@ -202,12 +209,27 @@ impl Gauges {
         });
         let about = "1 for each validator whose node has claimed a name or a contact, also while it is offline";
         families.labelled(&Family::new("validator_info", about), samples)?;
+        let sample = |row: ValidatorRow| {
+            let labels = [
+                ("validator", row.key.to_string()),
+                ("ready", rules_text(&row)),
+                ("presence", row.presence.words().to_owned()),
+                ("name", row.name.unwrap_or_default()),
+                ("version", row.version.unwrap_or_else(|| "unknown".to_owned())),
+            ];
+            (labels, row.share_ppm as f64 / 1e6)
+        };
+        let about =
+            "Share of the voting weight of each validator with more than a seat, labelled as in `timed validator list`";
+        let mut rows = validator_table(&self.view).validators;
+        rows.retain(|row| row.weight > Weight::SEAT); // seats change hands, and each key would be a time series
+        families.labelled(&Family::new("validator_share_ratio", about), rows.into_iter().map(sample))?;
         let about = "Validators that signed conflicting messages, by state: accused or removed";
         let removed = self.view.state.load().offenders.len();
         let offenders = [("accused".to_owned(), self.view.accused.len()), ("removed".to_owned(), removed)];
         families.gauges(&Family::new("offenders", about), "state", offenders)?;
         let state = self.view.state.load();
-        let participation = self.view.participation.load();
+        let participation = Arc::clone(&self.view.standing.load().participation);
         let seen = participation.iter().filter(|seen| !state.validators.weight_of(&seen.key).is_seat());
         let seen = seen.filter_map(|seen| Some((seen.key.to_string(), signed_share(seen)?)));
         let about = "Share of the last 128 blocks that a validator with more than a seat signed in time";

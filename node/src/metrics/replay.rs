@@ -39,8 +39,8 @@ impl Replay {
 fn is_at_tip(view: &View, block: &ChainState) -> bool {
     let new_ms = view.new_block_age_ms_max().saturating_add(LIVE_BLOCK_AGE_MS_MAX);
     let is_date_confirmed = age_ms(view, &view.state.load()) <= new_ms;
-    let is_ahead = block.height.0 > view.peers_height.load(Ordering::Relaxed);
-    !is_date_confirmed && is_ahead && view.synced.load(Ordering::Relaxed)
+    let is_ahead = block.height.0 > view.standing.load().peers_height.0;
+    !is_date_confirmed && is_ahead && view.is_synced()
 }
 
 /// Returns whether a block was made just now, and after this node's start. Peers cannot affect this.

@@ -41,7 +41,7 @@ pub(crate) fn conditions(view: &View) -> Vec<(WatchedValidator, Condition)> {
 }
 
 fn participation(view: &View, key: &PublicKey) -> Option<Participation> {
-    view.participation.load().iter().find(|seen| seen.key == *key).copied()
+    view.standing.load().participation.iter().find(|seen| seen.key == *key).copied()
 }
 
 /// Writes the metrics of all watched validators, labelled with their names.

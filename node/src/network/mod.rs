@@ -19,7 +19,8 @@
 //! - **Votes bypass the mesh** (`SPEC.md` N-36). Validators are connected to each other, so each sends its
 //!   votes to all its peers, and nobody forwards them. With 100 validators, forwarding would cost six
 //!   times the bytes. A node that lacks a connection asks two peers to relay. In a large network that is
-//!   every follower, which then takes all other gossip from these two as well, and leaves the mesh.
+//!   every follower, which then takes all other gossip from these two as well, and leaves the mesh. A mesh would
+//!   deliver each proposal six to eight times, and most of its members would be behind NAT and forward nothing new.
 //! - **Payments go one hop where all nodes are connected** (N-43). Gossipsub cannot forward to a part of its
 //!   mesh, so a node with one old or distant peer forwards to all of it.
 //! - **Short ids compress votes** (N-37). They refer to earlier votes, not to the pool, so the engine never
@@ -73,7 +74,9 @@ mod requests;
 mod task;
 mod transport;
 
-pub(crate) use address_book::{KnownPeer, LocalAddresses, Reach, is_circuit, is_loopback, split_peer, why_undialable};
+pub(crate) use address_book::{
+    KnownPeer, LocalAddresses, Reach, is_circuit, is_loopback, split_circuit, split_peer, why_undialable,
+};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use bucket::Bucket;

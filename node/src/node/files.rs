@@ -1,4 +1,4 @@
-//! Watches the node's files for `mv`, `rm` and `cp` (`STORE.md` D-32).
+//! Watches the node's files for `mv`, `rm` and `cp` (`FORMATS.md` D-32).
 //!
 //! The writer checks the files that it has open. This task covers older segments, and the files that only a start
 //! reads: the loss of a key would otherwise show at the next restart, when it is too late.

@@ -104,7 +104,10 @@ pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Por
     }
     view.watched.store(Arc::new(builder.config.watch.clone()));
     view.catch_up.is_archive.store(builder.config.archive, Ordering::Relaxed);
-    view.participation.store(Arc::new(consensus.engine().participation()));
+    if let Some(crate::config::Retention::Bytes(bytes)) = builder.config.retention {
+        view.disks.prune_bytes.get_or_init(|| bytes);
+    }
+    view.amend(|standing| standing.participation = Arc::new(consensus.engine().participation()));
     let mut core = Core {
         directory: Arc::new(Directory::sharing(Arc::clone(&view), Arc::clone(&wiring.config.validators))),
         peers: Arc::default(),

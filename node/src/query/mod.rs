@@ -1,4 +1,4 @@
-//! Questions about payments and addresses, answered from the [`View`](crate::view::View) and storage.
+//! Questions about payments, addresses and validators, answered from the [`View`](crate::view::View) and storage.
 //!
 //! RPC, the web pages and the metrics share them. Every query takes a [`Reader`], and knows nothing
 //! of HTTP or of parameters. A query that needs several entries of the pool or the ledger takes them
@@ -15,6 +15,7 @@ mod receipts;
 mod rejection;
 mod status;
 mod text;
+mod validator_table;
 mod vote_fee;
 
 pub use error::{RpcError, code, reject_kind};
@@ -31,4 +32,7 @@ pub(crate) use receipts::{Issued, Start, fullest_receipt, receipt, with_receipt,
 pub(crate) use rejection::trace_ancestor;
 pub(crate) use status::{current_finality, finality_of, is_terminal, status_name, status_of};
 pub(crate) use text::{duration, memo_text, percent};
+pub(crate) use validator_table::{
+    claims, coming_rules, coming_sentences, presence_sentences, row_of, rules_text, share_ppm, validator_table,
+};
 pub(crate) use vote_fee::Shortfall;

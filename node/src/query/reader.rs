@@ -5,7 +5,6 @@ use crate::status::quorum::is_cut_off;
 use crate::view::{DriverHandle, Outcome, Pinned, View};
 use futures::future::OptionFuture;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_address};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{OutPoint, Output};
@@ -88,7 +87,7 @@ impl Reader {
     /// Returns whether the node is in sync with its peers.
     #[must_use]
     pub fn synced(&self) -> bool {
-        self.view.synced.load(Ordering::Relaxed) && self.view.storage_stall().is_none()
+        self.view.is_synced() && self.view.storage_stall().is_none()
     }
 
     /// Returns whether the node is in sync, and has no gap (P-10). Otherwise it may lack a payment or its inputs.
@@ -122,8 +121,7 @@ impl Reader {
     /// Returns a transaction's status from the pool or recent outcomes, without reading storage.
     #[must_use]
     pub fn recent_outcome(&self, txid: &Txid) -> Option<Outcome> {
-        let pooled = self.view.pool.get(txid).map(|entry| entry.outcome());
-        pooled.or_else(|| self.view.outcomes.get(txid).map(|outcome| outcome.clone()))
+        self.view.payments().outcome(txid)
     }
 
     /// Looks up an output, spent or not, in the pool, the blocks or genesis. An id coin describes itself.

@@ -46,7 +46,7 @@ pub async fn receipt(
     start: Start,
 ) -> Result<Option<Issued>, RpcError> {
     // Read the pool before the chain, so that a payment committed in between is still found.
-    let pooled = reader.view.pool.get(&txid).map(|entry| entry.transaction.body.clone());
+    let pooled = reader.view.payments().pooled(&txid).map(|entry| entry.transaction.body.clone());
     let certified = match pooled {
         Some(body) => reader.driver.certificate(txid).await.map(|certificate| (body, certificate)),
         None => None,

@@ -26,7 +26,9 @@ pub(super) fn is_never_final(view: &View, reason: &RejectReason) -> bool {
 }
 
 fn has_lost(view: &View, txid: &Txid) -> bool {
-    view.outcomes.get(txid).is_some_and(|outcome| matches!(outcome.status, Status::Rejected(RejectReason::Conflict(_))))
+    view.payments()
+        .left_with(txid)
+        .is_some_and(|outcome| matches!(outcome.status, Status::Rejected(RejectReason::Conflict(_))))
 }
 
 /// Returns why a transaction was rejected.

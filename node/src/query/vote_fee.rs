@@ -22,7 +22,7 @@ pub enum Shortfall {
 impl Shortfall {
     /// Returns the shortfall of a transaction that pays `fee`, if it has one now.
     pub fn of(view: &View, transaction: &Transaction, fee: Amount) -> Option<Self> {
-        let gauges = view.gauges.load();
+        let gauges = view.standing.load().gauges;
         // The rate is also missing before the first turn.
         let Some(rate) = gauges.vote_rate else { return (gauges.pool_transactions > 0).then_some(Self::Room) };
         let state = view.state.load();
@@ -32,8 +32,8 @@ impl Shortfall {
 
     /// Returns the shortfall of a payment in the pool that still needs Prepare votes.
     pub(super) fn in_pool(view: &View, txid: &Txid) -> Option<Self> {
-        let entry =
-            view.pool.get(txid).filter(|entry| matches!(entry.status, Status::Pending | Status::Contested(_)))?;
+        let entry = view.payments().pooled(txid).cloned();
+        let entry = entry.filter(|entry| matches!(entry.status, Status::Pending | Status::Contested(_)))?;
         Self::of(view, &entry.transaction, entry.admitted.fee)
     }
 

@@ -2,6 +2,9 @@
 //!
 //! The genesis description is frozen (U-2), so its `name` ends with a digest of this record. The
 //! genesis hash thereby covers it, and a wallet can take the file from anybody.
+//!
+//! The digest has 32 hexadecimal digits: the first 16 bytes of BLAKE3 `derive_key`, with the context
+//! `timecoin 1 relaunch`, over the canonical encoding of `old_genesis`, `old_height`, `old_block` and `txids`.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -4,6 +4,9 @@
 //! survivor writes an [`Export`]. [`Survivors`] checks exports against one another, finds the
 //! payments that may be final, and yields the balances and the [`Carried`] txids. Nothing here
 //! depends on the clock or on the order of its inputs.
+//!
+//! It cannot be a rule. A chain that has lost a third of its weight cannot approve new validators, and light clients
+//! must refuse validators that no quorum has signed.
 
 mod balances;
 mod carried;

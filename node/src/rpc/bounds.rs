@@ -50,10 +50,13 @@ pub const WAIT_MS_MAX: u64 = 600_000;
 pub(crate) const WAIT_MS_DEFAULT: u64 = 30_000;
 /// Maximum number of transactions per `testmempoolaccept` call.
 pub(crate) const TESTED_TRANSACTIONS_MAX: usize = 25;
-/// Maximum number of transactions per `sendrawtransactions` call.
+/// Maximum number of transactions per call of `sendrawtransactions` or `sendallandwait`.
 pub const SENT_TRANSACTIONS_MAX: usize = 1_000;
-/// Maximum number of transactions that one `sendrawtransactions` call submits concurrently.
+/// Maximum number of transactions that one such call submits concurrently.
 pub(crate) const SENT_AT_ONCE_MAX: usize = 256;
+/// Maximum number of transactions whose outcomes and receipts one call awaits concurrently. Each may hold a place in the
+/// queues of the driver and the database.
+pub(crate) const AWAITED_AT_ONCE_MAX: usize = 8;
 /// Maximum page size of `listunspent`.
 pub const UNSPENT_LIMIT_MAX: u64 = 10_000;
 /// Default page size of `listunspent`.

@@ -1,9 +1,10 @@
 //! State shared by the calls of one audience.
 
-use super::bounds::{GUEST_DRIVER_CALLS_MAX, GUEST_STORAGE_READS_MAX, STORAGE_READS_MAX};
+use super::bounds::{GUEST_DRIVER_CALLS_MAX, GUEST_STORAGE_READS_MAX, RESPONSE_BYTES_MAX, STORAGE_READS_MAX};
 use super::calls::Calls;
 use super::events::{Router, Waiters};
-use crate::query::{Reader, RpcError};
+use super::limits::{Client, Lease};
+use crate::query::{Reader, RpcError, code};
 use crate::view::{CallerGroup, DriverHandle, View};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -42,6 +43,28 @@ pub struct Context {
     /// The way in for their payments.
     pub(super) driver: Arc<DriverHandle>,
     reader: Reader,
+    /// The caller, if it is one of the public.
+    client: Option<Client>,
+}
+
+/// The size of a response that grows while its call waits. It counts against the caller's limits, as a batch's does.
+pub(super) struct GrowingResponse<'a> {
+    client: Option<&'a Client>,
+    bytes: usize,
+    held: Vec<Lease>,
+}
+
+impl GrowingResponse<'_> {
+    /// Accounts for a further part. Fails as soon as the response is too large.
+    pub(super) fn add(&mut self, bytes: usize) -> Result<(), RpcError> {
+        let bytes_max = self.client.map_or(RESPONSE_BYTES_MAX as usize, |client| client.limits.response_bytes);
+        self.bytes += bytes;
+        if self.bytes > bytes_max {
+            return Err(RpcError::over_limit(code::RESPONSE_TOO_LARGE, bytes_max, "bytes in a response"));
+        }
+        self.held.extend(self.client.and_then(|client| client.hold_response(bytes)));
+        Ok(())
+    }
 }
 
 impl Context {
@@ -60,14 +83,19 @@ impl Context {
         let reader = Reader::new(Arc::clone(view), stop.clone(), reads_max).asking(&driver);
         let waiters = Arc::<Waiters>::default();
         let router = Arc::<Router>::default();
-        tokio::spawn(Arc::clone(&waiters).run(Arc::clone(view), view.subscribe(), stop.clone()));
-        tokio::spawn(Arc::clone(&router).run(Arc::clone(view), view.subscribe(), stop.clone()));
-        Self { calls, waiters, unsafe_methods, audience, router, caller_group: Arc::default(), driver, reader }
+        tokio::spawn(Arc::clone(&waiters).run(Arc::clone(view), view.follow(), stop.clone()));
+        tokio::spawn(Arc::clone(&router).run(Arc::clone(view), view.follow(), stop.clone()));
+        let caller_group = Arc::default();
+        Self { calls, waiters, unsafe_methods, audience, router, caller_group, driver, reader, client: None }
     }
 
     /// Returns the context for one client's calls, whose reads queue one at a time.
-    pub(super) fn for_client(&self, client_read: Arc<Mutex<()>>) -> Self {
-        Self { reader: self.reader.for_client(client_read), ..self.clone() }
+    pub(super) fn for_client(&self, client: Client, client_read: Arc<Mutex<()>>) -> Self {
+        Self { reader: self.reader.for_client(client_read), client: Some(client), ..self.clone() }
+    }
+
+    pub(super) const fn begin_response(&self) -> GrowingResponse<'_> {
+        GrowingResponse { client: self.client.as_ref(), bytes: 0, held: Vec::new() }
     }
 
     /// Returns whether the callers are those of the public endpoint.
@@ -95,5 +123,29 @@ impl Deref for Context {
 
     fn deref(&self) -> &Reader {
         &self.reader
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::bounds::{PUBLIC_BUFFER_BYTES_MAX, PUBLIC_RESPONSE_BYTES_MAX};
+    use crate::rpc::limits::Limits;
+
+    /// Regression test: `sendallandwait` gathered 130 MB of receipts for one request of the public.
+    #[test]
+    fn growing_responses_end_at_their_limit_and_share_the_memory_of_the_endpoint() {
+        let limits = Arc::new(Limits::of_public(500));
+        let client = Client { limits, address: [192, 0, 2, 1].into(), evicted: CancellationToken::new() };
+        let largest = || {
+            let mut response = GrowingResponse { client: Some(&client), bytes: 0, held: Vec::new() };
+            response.add(PUBLIC_RESPONSE_BYTES_MAX).unwrap();
+            assert_eq!(response.add(1).unwrap_err().code, code::RESPONSE_TOO_LARGE);
+            response
+        };
+        let _all = Vec::from_iter((0..PUBLIC_BUFFER_BYTES_MAX / PUBLIC_RESPONSE_BYTES_MAX).map(|_| largest()));
+        assert!(!client.evicted.is_cancelled());
+        largest();
+        assert!(client.evicted.is_cancelled());
     }
 }

@@ -13,6 +13,16 @@
 //! | `method`, `methods` | the description of a method, and all methods by subject |
 //! | `schema`, `param_schemas`, [`table`] | the schemas of results and parameters, and the list of methods with `help` and `rpc.discover` |
 //! | `server` | listeners, access control, transports |
+//!
+//! # Decisions
+//!
+//! - The dispatcher is our own, and small. So HTTP and WebSocket share it, Bitcoin's dialects work, and queued
+//!   notifications leave in one write.
+//! - Each result is one type, which yields the method's schema, its help and its table in the manual.
+//! - The operator, allowed pages and the public each have their own request slots, database reads and event tasks.
+//!   Pages share the operator's port and threads, and all share the disk and the driver.
+//! - Only files and answers for browsers are compressed. Keys, hashes and signatures are random, so zstd saves at most
+//!   9 % of their binary form.
 
 pub mod bounds;
 mod calls;

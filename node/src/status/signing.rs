@@ -4,7 +4,6 @@
 use super::liveness::Liveness;
 use crate::clock::{date, date_text};
 use crate::view::View;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::bounds::LISTENING_MS;
 use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::{Height, Weight};
@@ -95,10 +94,11 @@ pub(crate) struct Outlook {
 
 impl Outlook {
     pub(crate) fn of(view: &View) -> Self {
+        let standing = view.standing.load();
         Self {
-            signing: view.gauges.load().signing,
-            awaited_tip: Some(view.catch_up.awaited_tip.load(Ordering::Relaxed)).filter(|tip| *tip > 0).map(Height),
-            peers_height: Height(view.peers_height.load(Ordering::Relaxed)),
+            signing: standing.gauges.signing,
+            awaited_tip: standing.awaited_tip,
+            peers_height: standing.peers_height,
             liveness: Liveness::of(view),
             date_ms: date().millis(),
         }

@@ -36,7 +36,7 @@ impl SyncState {
         } else if let Some(reason) = view.storage_stall() {
             // The driver is blocked, so `synced` is stale.
             Self::Stuck(Arc::new(reason.to_owned()))
-        } else if view.synced.load(Ordering::Relaxed) {
+        } else if view.is_synced() {
             Self::Following
         } else if let Some(reason) = missing_source(view).or_else(|| lost_blocks(view)) {
             Self::Stuck(Arc::new(reason))
@@ -91,7 +91,7 @@ pub(crate) fn losing_ground(Trend { period, fetched, grown, waits_for_peers, .. 
 
 /// Returns the reason and the remedies if peers are ahead, and this node gets neither blocks nor a snapshot.
 pub(crate) fn missing_source(view: &View) -> Option<String> {
-    let SyncProgress { is_archive, lacks_source, is_starved, lacks_room, hold, .. } = &view.catch_up;
+    let SyncProgress { is_archive, lacks_room, hold, .. } = &view.catch_up;
     if lacks_room.load(Ordering::Relaxed) {
         return Some("its disk has no room for the snapshot that it needs; free some space".to_owned());
     }
@@ -99,11 +99,10 @@ pub(crate) fn missing_source(view: &View) -> Option<String> {
         return None;
     }
     let next = view.state.load().height.next();
-    let [is_archive, lacks_source, is_starved] =
-        [is_archive, lacks_source, is_starved].map(|flag| flag.load(Ordering::Relaxed));
-    match (lacks_source, is_starved) {
+    let standing = view.standing.load();
+    match (standing.lacks_source, standing.is_starved) {
         // An archive takes no snapshot, so it has nothing to wait for.
-        (true, _) if is_archive => Some(format!(
+        (true, _) if is_archive.load(Ordering::Relaxed) => Some(format!(
             "no peer has block {next}, since they keep only later blocks; name an archive peer in network.bootstrap, \
              or set node.archive = false to start from a snapshot"
         )),
@@ -121,8 +120,8 @@ pub(crate) fn missing_source(view: &View) -> Option<String> {
 
 /// Returns the reason and the remedy if the vote history knows blocks that the peers do not claim (D-16).
 pub(crate) fn lost_blocks(view: &View) -> Option<String> {
-    let tip = view.catch_up.awaited_tip.load(Ordering::Relaxed);
-    (view.peers_height.load(Ordering::Relaxed) < tip).then(|| {
+    let standing = view.standing.load();
+    standing.awaited_tip.filter(|tip| standing.peers_height < *tip).map(|tip| {
         format!(
             "its data directory is empty or old, and no peer offers block {tip}, which its vote history knows; if this \
              stays, stop the node and put the directory back (RECOVERY.md)"

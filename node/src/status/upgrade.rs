@@ -3,7 +3,7 @@
 use super::quorum::unconnected;
 use crate::clock::date_text;
 use crate::network::Listing;
-use crate::view::{Upgrade, View, listed_by};
+use crate::view::{Upgrade, View, is_ready, listed_by};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timecoin_protocol::keys::PublicKey;
@@ -16,7 +16,8 @@ const NAMES_MAX: usize = 5;
 /// Publishes the coming change of the rules, and logs a new warning.
 pub(crate) fn refresh(view: &View, date_ms: u64) {
     let before = view.upgrade.load_full();
-    let mut upgrade = coming(view, date_ms);
+    // A set that this node lacks is the more urgent news.
+    let mut upgrade = coming(view, date_ms).into_iter().min_by_key(|upgrade| (upgrade.known, upgrade.set));
     if let Some(upgrade) = &mut upgrade {
         match before.filter(|before| (before.set, before.known) == (upgrade.set, upgrade.known)) {
             Some(before) => upgrade.since_ms = before.since_ms,
@@ -26,32 +27,35 @@ pub(crate) fn refresh(view: &View, date_ms: u64) {
     view.upgrade.store(upgrade.map(Arc::new));
 }
 
-/// Returns the first unknown set that a third of the weight lists, or else the next known one.
-fn coming(view: &View, since_ms: u64) -> Option<Upgrade> {
+/// Returns the later sets that this node is ready for, and those that a third of the weight is, in order.
+pub(crate) fn coming(view: &View, since_ms: u64) -> Vec<Upgrade> {
     let state = view.state.load();
     let validators = &state.validators;
-    let mut listers: BTreeMap<Listing, BTreeSet<PublicKey>> =
-        view.peer_rules.own().iter().map(|listing| (*listing, BTreeSet::new())).collect();
-    for member in validators.members() {
-        for listing in listed_by(view, &member.key) {
-            listers.entry(listing).or_default().insert(member.key);
+    let own = view.peer_rules.own();
+    let keys = validators.members().iter().map(|member| member.key);
+    let lists: BTreeMap<PublicKey, Vec<Listing>> = keys.filter_map(|key| Some((key, listed_by(view, &key)?))).collect();
+    let listers_weight: u64 = lists.keys().map(|key| validators.weight_of(key).0).sum();
+    let later: BTreeSet<&Listing> =
+        own.iter().chain(lists.values().flatten()).filter(|set| set.number > state.rules.number()).collect();
+    let upgrades = later.into_iter().map(|set| {
+        let ready = lists.iter().filter(|(_, listed)| is_ready(listed, own, set));
+        let ready: BTreeSet<PublicKey> = ready.map(|(key, _)| *key).collect();
+        Upgrade {
+            set: set.number,
+            known: own.contains(set),
+            since_ms,
+            first_date_ms: set.date_ms,
+            ready_weight: Weight(ready.iter().map(|key| validators.weight_of(key).0).sum()),
+            unknown_weight: Weight(validators.total().0.saturating_sub(listers_weight)),
+            total_weight: validators.total(),
+            ready,
         }
-    }
-    let later = listers.into_iter().filter(|(listing, _)| listing.number > state.rules.number());
-    let upgrades = later.map(|(listing, ready)| Upgrade {
-        set: listing.number,
-        known: view.peer_rules.own().contains(&listing),
-        since_ms,
-        first_date_ms: listing.date_ms,
-        ready_weight: Weight(ready.iter().map(|key| validators.weight_of(key).0).sum()),
-        total_weight: validators.total(),
-        ready,
     });
     // A follower of many validators knows the rules of only those that it is connected to, and takes them as a sample.
     let unseen = if view.swarm.position.load().is_distant { unconnected(view) } else { Vec::new() };
     let sample = validators.total().0.saturating_sub(unseen.iter().map(|key| validators.weight_of(key).0).sum());
     let is_serious = |upgrade: &Upgrade| u128::from(upgrade.ready_weight.0) * 3 >= u128::from(sample);
-    upgrades.filter(|upgrade| upgrade.known || is_serious(upgrade)).min_by_key(|upgrade| (upgrade.known, upgrade.set))
+    upgrades.filter(|upgrade| upgrade.known || is_serious(upgrade)).collect()
 }
 
 /// Returns the warning for the operator, unless this node is ready for the change.

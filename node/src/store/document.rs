@@ -1,9 +1,10 @@
-//! Compares `node/docs/STORE.md` with the tables and their rows.
+//! Compares `FORMATS.md` with the tables and their rows.
 
 use super::StoreFile;
 use super::blocks::table;
 use super::database::DatabaseFile;
 use super::ledger::checkpoint::write_genesis;
+use super::ledger::index::name_of;
 use super::ledger::summaries::{Flow, Summary};
 use super::ledger::tables::{Rank, memo_key, outpoint_key, owner_key, owner_transaction_key, place_key};
 use redb::backends::InMemoryBackend;
@@ -16,7 +17,7 @@ use timecoin_protocol::ledger::genesis_state;
 use timecoin_protocol::transaction::{Lock, OutPoint, Output, Utxo};
 use timecoin_protocol::validator::Height;
 
-const DOCUMENT: &str = include_str!("../../docs/STORE.md");
+const DOCUMENT: &str = include_str!("FORMATS.md");
 
 /// Returns the names in the first column of a file's section.
 fn described(file: StoreFile) -> Vec<&'static str> {
@@ -42,7 +43,8 @@ fn the_document_has_every_table() {
             _ => write_genesis(&database, &genesis, &state).unwrap(),
         }
         let read = database.begin_read().unwrap();
-        let names: Vec<String> = read.list_tables().unwrap().map(|table| table.name().to_owned()).collect();
+        let mut names = Vec::from_iter(read.list_tables().unwrap().map(|table| name_of(table.name()).to_owned()));
+        names.dedup();
         assert_eq!(names, described(file), "{file}");
         assert!(DOCUMENT.contains(&format!(" {}", file.version())), "{file}");
     }

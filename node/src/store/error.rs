@@ -247,7 +247,7 @@ pub enum StoreError {
 /// Returns the end of a message if `error` means that a disk has no room, for bytes or for files.
 fn full_disk_advice(error: &io::Error) -> Option<&'static str> {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded).then_some(
-        "; its disk is full. Nothing is lost: free some space or inodes (`df`, `df -i`), but never delete the vote \
+        "; its disk is full. No file is damaged: free some space or inodes (`df`, `df -i`), but never delete the vote \
          history, and start again",
     )
 }
@@ -413,7 +413,7 @@ mod tests {
     #[test]
     fn a_write_to_a_full_disk_has_a_remedy_d_23() {
         let message = StoreFile::History.failed(io::Error::from(ErrorKind::StorageFull)).to_string();
-        assert!(message.contains("its disk is full. Nothing is lost: free some space"), "{message}");
+        assert!(message.contains("its disk is full. No file is damaged: free some space"), "{message}");
     }
 
     /// The advice was to remove the vote history, and `timed db repair` deleted the other files.

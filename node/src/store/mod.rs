@@ -1,5 +1,5 @@
-//! Durable state. `node/docs/STORE.md` has the formats and their D rules, and `protocol/SPEC.md` the D rules
-//! that bind every node.
+//! Durable state. `FORMATS.md` beside this file has the formats and their D rules, `node/docs/STORE.md` the files and
+//! rules that concern operators, and `protocol/SPEC.md` the D rules that bind every node.
 //!
 //! Each vote waits for a small write to the disk, while the ledger has millions of rows with
 //! several indexes. No one structure does both well: a commit in redb costs two syncs, and writes 45 kB
@@ -99,7 +99,7 @@ pub(crate) use ledger::totals::Total;
 pub(crate) use ledger::{Changes, FrozenLedger, LedgerPublisher};
 pub(crate) use long_work::LongWork;
 pub(crate) use maintenance::{Backup, BackupError, back_up};
-pub use maintenance::{FileUse, Maintenance, MaintenanceReport, Remedy, Repair, Statistics, TableUse};
+pub use maintenance::{Downgrade, FileUse, Maintenance, MaintenanceReport, Remedy, Repair, Statistics, TableUse};
 pub use open::{Disks, Opened, Store};
 pub(crate) use open::{confirm_last_block, is_unused, suspect_ledger};
 pub use reader::{ChainReader, StoredTransaction};

@@ -218,6 +218,12 @@ impl ChainReader {
         self.blocks.files().segments().map_or(0, |segments| segments.bytes())
     }
 
+    /// Estimates the bytes that count against the budget of pruning (D-24).
+    pub(crate) fn prunable_bytes(&self) -> u64 {
+        let table_bytes: u64 = self.blocks.files().table_sizes().iter().map(|(_, bytes)| bytes).sum();
+        self.segment_bytes() + table_bytes + self.ledger().base().block_rows_bytes()
+    }
+
     /// Returns the height up to which this node cannot tell whether a block concerned an owner. It is that of the last
     /// snapshot that the node took, or one that it has long pruned (D-24), or 0.
     ///

@@ -1,4 +1,4 @@
-//! Saves the data of a node that has lost files, and puts it back at the next start (`STORE.md` D-32).
+//! Saves the data of a node that has lost files, and puts it back at the next start (`FORMATS.md` D-32).
 //!
 //! The copies get names of their own, since the `cp` or `mv` that took the files may still be running.
 

@@ -1,4 +1,4 @@
-//! Decides whether a vote history is stale (`SPEC.md` D-16, `STORE.md` D-33).
+//! Decides whether a vote history is stale (`SPEC.md` D-16, `FORMATS.md` D-33).
 //!
 //! An old copy of a history looks like the real one, and a validator that used it could sign twice. The rule is: **a
 //! history is stale if a [note](super::journal::notes) or a stored block has a signature that it lacks.** A start and

@@ -1,4 +1,4 @@
-//! The files that a running node writes, and whether a restart would find them (`STORE.md` D-32).
+//! The files that a running node writes, and whether a restart would find them (`FORMATS.md` D-32).
 //!
 //! The system lets a process write on into a file that was deleted, and every later block would be lost at the next
 //! start. So the writer looks at the files around each block, and once a second. A renamed file stays in use. If one

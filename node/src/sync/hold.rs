@@ -8,7 +8,6 @@ use crate::store::{ChainReader, StoreError};
 use crate::view::View;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::bounds::RESPONSE_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
@@ -51,7 +50,6 @@ pub(crate) fn begin(view: &View, hold: &Hold, in_force: RuleSet) -> Result<(), S
 
 /// Shows readers that the node holds, and logs it.
 pub(super) fn report(view: &View, reason: String) {
-    view.synced.store(false, Ordering::Relaxed);
     view.catch_up.hold.store(Some(Arc::new(reason)));
     tracing::error!("{}", SyncState::of(view));
 }

@@ -58,7 +58,7 @@ pub async fn keep(view: Arc<View>, retention: Option<Retention>, stop: Cancellat
             Ok(ViewEvent::Block(block, delta))
                 if KeptSnapshots::is_due(&block.block.header, delta.state.epoch_start) =>
             {
-                view.synced.load(Ordering::Relaxed).then_some(delta.state.height)
+                view.is_synced().then_some(delta.state.height)
             }
             Ok(_) => continue,
             // We have missed events, perhaps including a block that should trigger pruning. So go on to prune anyway.

@@ -54,7 +54,6 @@ mod requests;
 mod trend;
 
 pub use crate::status::sync_state::SyncState;
-pub(crate) use peer_heights::Lag;
 pub use peer_heights::PeerHeights;
 pub use requests::SnapshotRequests;
 
@@ -63,14 +62,14 @@ use std::sync::atomic::Ordering;
 use timecoin_protocol::wire::Request;
 
 /// Returns whether the engine's request is skipped, because catching up brings the data.
-pub(crate) fn supersedes(view: &View, lag: Lag, request: &Request) -> bool {
+pub(crate) fn supersedes(view: &View, request: &Request) -> bool {
     match request {
         // A validator that listens looks for its own signature in the last block of a peer (D-18).
         Request::Blocks(range) if range.count == 1 && range.from > view.state.load().height.next() => false,
-        Request::Blocks(_) => view.prefers_snapshot.load(Ordering::Relaxed) && lag.is_far_behind,
+        Request::Blocks(_) => view.prefers_snapshot.load(Ordering::Relaxed) && view.is_far_behind(),
         // A node that is behind need not request missing transactions, since they are in the blocks that it will fetch.
         // A validator asks anyway: it needs the transactions of proposals, and peers may lie about being ahead.
-        Request::Transactions(_) => view.validator.is_none() && !lag.is_synced,
+        Request::Transactions(_) => view.validator.is_none() && !view.is_synced(),
         _ => false,
     }
 }

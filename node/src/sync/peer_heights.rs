@@ -3,7 +3,7 @@
 use super::trend::{Sample, Samples};
 use crate::status::quorum::is_own_quorum;
 use crate::status::sync_state::missing_source;
-use crate::view::View;
+use crate::view::{Standing, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,14 +29,6 @@ struct Lacking {
     peers: BTreeSet<PeerTag>,
 }
 
-/// The distance between this node and its peers, as the driver last published it.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Lag {
-    pub(crate) is_synced: bool,
-    /// Whether a snapshot must exist that is newer than this node's last block.
-    pub(crate) is_far_behind: bool,
-}
-
 /// The latest height claimed by each connected peer. Claims are unsigned, so they affect only a
 /// status flag and this node's requests.
 #[derive(Clone, Debug, Default)]
@@ -51,25 +43,23 @@ pub struct PeerHeights {
 }
 
 impl PeerHeights {
-    /// Compares `state` with the heights of the peers, shows the result to readers, and returns it.
-    pub(crate) fn publish(&self, view: &View, state: &ChainState, date_ms: u64) -> Lag {
+    /// Compares `state` with the heights of the peers, and shows readers the result together with the engine's `own` part.
+    pub(crate) fn publish(&self, view: &View, own: Standing, state: &ChainState, date_ms: u64) {
         let alone = is_own_quorum(&state.validators, view.validator);
-        let is_caught_up = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
-        // Do not count as in sync while this validator's journal is ahead of its chain (`awaited_tip` is not zero). The
-        // journal proves that later blocks exist, whatever the peers claim (D-16).
-        let is_synced = is_caught_up
-            && view.catch_up.awaited_tip.load(Ordering::Relaxed) == 0
-            && view.catch_up.hold.load().is_none();
-        let peers_height = self.height().unwrap_or_default();
-        view.peers_height.store(peers_height.0, Ordering::Relaxed);
-        view.synced.store(is_synced, Ordering::Relaxed);
+        let is_level = view.is_block_new(state, date_ms) || self.is_caught_up(state.height, alone);
+        // A journal that is ahead of the chain proves that later blocks exist, whatever the peers claim (D-16).
+        let is_caught_up = is_level && own.awaited_tip.is_none();
         let was_stuck = missing_source(view).is_some();
-        view.catch_up.lacks_source.store(self.lacks_source(state.height, Instant::now()), Ordering::Relaxed);
-        view.catch_up.is_starved.store(!is_synced && self.is_starved(state.height, Instant::now()), Ordering::Relaxed);
+        view.standing.store(Arc::new(Standing {
+            peers_height: self.height().unwrap_or_default(),
+            is_caught_up,
+            lacks_source: self.lacks_source(state.height, Instant::now()),
+            is_starved: !is_caught_up && self.is_starved(state.height, Instant::now()),
+            ..own
+        }));
         if !was_stuck && let Some(reason) = missing_source(view) {
             tracing::warn!("this node is stuck: {reason}");
         }
-        Lag { is_synced, is_far_behind: view.is_far_below(state.height, peers_height) }
     }
 
     /// Notes a peer's answer to a status request. `own` is this node's height.
@@ -96,7 +86,7 @@ impl PeerHeights {
 
     /// Shows readers how fast this node gains on its peers. `own` is its height.
     pub(crate) fn publish_trend(&mut self, view: &View, own: Height, now: Instant) {
-        if view.synced.load(Ordering::Relaxed) || view.fetching.load().is_some() {
+        if view.is_synced() || view.fetching.load().is_some() {
             self.samples = Samples::default();
             return view.catch_up.trend.store(None);
         }
@@ -183,7 +173,8 @@ mod tests {
         let is_synced = |own| {
             let (genesis, calls) = (Arc::clone(&genesis), tokio::sync::mpsc::channel(1).0);
             let view = View::new(genesis, own, PeerId::random(), state.clone(), reader.clone(), Time(0), calls);
-            PeerHeights::default().publish(&view, &state, state.time_ms + 60_000).is_synced
+            PeerHeights::default().publish(&view, Standing::default(), &state, state.time_ms + 60_000);
+            view.is_synced()
         };
         assert_eq!([Some(key(1)), Some(key(2)), None].map(is_synced), [true, false, false]);
     }

@@ -138,8 +138,7 @@ impl Network<'_> {
 
     fn is_final(&self, txid: &Txid) -> bool {
         let view = self.nodes[0].view();
-        let status = view.pool.get(txid).map(|entry| entry.status.clone());
-        let status = status.or_else(|| Some(view.outcomes.get(txid)?.status.clone()));
+        let status = view.payments().outcome(txid).map(|outcome| outcome.status);
         matches!(status, Some(Status::Final(_) | Status::Committed(_)))
     }
 }

@@ -262,7 +262,7 @@ impl BatchVerifier<'_> {
                     passed_on.push(encoded);
                 }
                 if let Some(voter) = voter {
-                    self.outputs.view.heard.insert(voter, now);
+                    self.note_heard(voter, now);
                 }
             }
             if let Vote::Evidence(evidence) = &**vote {
@@ -280,12 +280,22 @@ impl BatchVerifier<'_> {
         }
     }
 
+    /// Notes a validator's message. A new validator displaces the former ones, which bounds the map.
+    fn note_heard(&self, validator: PublicKey, now: Instant) {
+        let view = &self.outputs.view;
+        if view.heard.insert(validator, now).is_none() {
+            let state = view.state.load();
+            view.heard.retain(|other, _| *other == validator || state.is_validator(other));
+        }
+    }
+
     /// Returns whether all payments in a vote are already in blocks. Such replayed votes are not
     /// relayed.
     fn is_settled(&self, vote: &Vote) -> bool {
         let Vote::Finality(batch) = vote else { return false };
-        let outcomes = &self.outputs.view.outcomes;
-        let is_committed = |txid| outcomes.get(txid).is_some_and(|known| matches!(known.status, Status::Committed(_)));
+        let payments = self.outputs.view.payments();
+        let is_committed =
+            |txid| payments.left_with(txid).is_some_and(|known| matches!(known.status, Status::Committed(_)));
         batch.votes.iter().all(|(_, txid)| is_committed(txid))
     }
 
@@ -293,7 +303,7 @@ impl BatchVerifier<'_> {
         let ReplyTo::Gossip(id, from) = reply_to else { return };
         let role = self.role(&proposal.proposer, proposal.block.header.epoch);
         if role == SignerRole::Member {
-            self.outputs.view.heard.insert(proposal.proposer, Instant::now());
+            self.note_heard(proposal.proposer, Instant::now());
         }
         let goes_on = role == SignerRole::Member && self.passes_on(&proposal);
         self.verdict(id, if goes_on { Verdict::Accept } else { Verdict::Ignore });
@@ -306,7 +316,7 @@ impl BatchVerifier<'_> {
     /// megabyte messages.
     fn passes_on(&self, proposal: &Proposal) -> bool {
         let state = self.outputs.view.state.load();
-        let round = Round(self.outputs.view.gauges.load().round);
+        let round = Round(self.outputs.view.standing.load().gauges.round);
         let header = &proposal.block.header;
         let name = VoteName::of(&encode(&(proposal.proposer, header.epoch, header.height, proposal.round)));
         let proof = || proposal.proof_checks(state.set_of(header.epoch)?.as_ref(), &self.outputs.view.genesis_hash);

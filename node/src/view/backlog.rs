@@ -23,16 +23,14 @@
 //! - the group is not overloaded, and has exceeded the limit for less than a second and by less than 4,096; or
 //! - the payment's fee rate is at least 1.5 times the geometric mean of the recent ones.
 //!
-//! A node whose ledger is behind (`STORE.md` D-10) refuses all unknown payments of its callers, whatever their fee.
+//! A node whose ledger is behind (`FORMATS.md` D-10) refuses all unknown payments of its callers, whatever their fee.
 
 mod usual;
 
 use crate::mutex::lock;
-use hashbrown::HashMap;
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use timecoin_protocol::engine::Time;
-use timecoin_protocol::hash::Txid;
 use usual::UsualTime;
 
 /// Work that may wait in an overloaded node, beyond the usual time to finality, in milliseconds.
@@ -60,10 +58,12 @@ pub(crate) struct Backlog(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Uncontested payments that are not final.
-    open: HashMap<Txid, Admission>,
     /// The admissions within [`AGE_MS_MAX`], oldest first.
-    admissions: VecDeque<(Time, Txid)>,
+    admissions: VecDeque<Admission>,
+    /// The ticket of the first of them.
+    first: u64,
+    /// Number of those that are open.
+    open: usize,
     /// The times of finality within [`WINDOW_MS`], oldest first.
     finals: VecDeque<Time>,
     final_at: Option<Time>,
@@ -79,7 +79,13 @@ struct Admission {
     at: Time,
     /// Whether the backlog was at most [`CALM_MAX`].
     is_calm: bool,
+    /// Whether the payment is uncontested, and not final.
+    is_open: bool,
 }
+
+/// The number of an admission.
+#[derive(Clone, Copy, Debug)]
+pub struct Ticket(u64);
 
 /// The submissions of one group of callers, such as those of the public endpoint.
 #[derive(Debug, Default)]
@@ -129,22 +135,24 @@ impl Backlog {
     }
 
     /// Notes that a payment of a caller or a peer has entered the pool.
-    pub(crate) fn admitted(&self, txid: Txid, fee_rate: u64, now: Time) {
+    pub(crate) fn admitted(&self, fee_rate: u64, now: Time) -> Ticket {
         let mut state = lock(&self.0);
         state.expire(now);
-        let is_calm = state.open.len() <= CALM_MAX;
-        state.open.insert(txid, Admission { at: now, is_calm });
-        state.admissions.push_back((now, txid));
+        let ticket = Ticket(state.first + state.admissions.len() as u64);
+        let is_calm = state.open <= CALM_MAX;
+        state.admissions.push_back(Admission { at: now, is_calm, is_open: true });
+        state.open += 1;
         average(&mut state.log_fee_rate, log(fee_rate));
+        ticket
     }
 
-    /// Notes that a payment has become final.
-    pub(crate) fn finished(&self, txid: &Txid, now: Time) {
+    /// Notes that a payment has become final. One that came with its block has no ticket.
+    pub(crate) fn finished(&self, ticket: Option<Ticket>, now: Time) {
         let mut state = lock(&self.0);
         state.expire(now);
         state.finals.push_back(now);
         state.final_at = Some(now);
-        if let Some(Admission { at, is_calm }) = state.open.remove(txid) {
+        if let Some(Admission { at, is_calm, .. }) = ticket.and_then(|ticket| state.close(ticket)) {
             let time_ms = millis_between(at, now);
             if is_calm {
                 state.usual.add_calm(time_ms);
@@ -155,16 +163,26 @@ impl Backlog {
     }
 
     /// Stops counting a contested or rejected payment.
-    pub(crate) fn forget(&self, txid: &Txid) {
-        lock(&self.0).open.remove(txid);
+    pub(crate) fn forget(&self, ticket: Ticket) {
+        lock(&self.0).close(ticket);
     }
 }
 
 impl State {
+    /// Stops counting an admission, and returns it if it was open.
+    fn close(&mut self, Ticket(number): Ticket) -> Option<Admission> {
+        let at = usize::try_from(number.checked_sub(self.first)?).ok()?;
+        let admission = self.admissions.get_mut(at).filter(|admission| admission.is_open)?;
+        admission.is_open = false;
+        self.open -= 1;
+        Some(*admission)
+    }
+
     fn expire(&mut self, now: Time) {
-        while let Some((_, txid)) = self.admissions.front().filter(|(at, _)| at.plus_ms(AGE_MS_MAX) <= now) {
-            self.open.remove(txid);
+        while self.admissions.front().is_some_and(|oldest| oldest.at.plus_ms(AGE_MS_MAX) <= now) {
+            self.close(Ticket(self.first));
             self.admissions.pop_front();
+            self.first += 1;
         }
         while self.finals.front().is_some_and(|at| !is_recent(*at, now)) {
             self.finals.pop_front();
@@ -177,7 +195,7 @@ impl State {
         let (slack, halt_ms) = if is_overloaded { (1.0, AGE_MS_MAX) } else { (SLACK, WINDOW_MS) };
         let allowed_ms = self.usual.allowed_ms() + slack * QUEUED_MS_MAX;
         let limit = (self.finals.len() as f64 * allowed_ms / WINDOW_MS as f64).max(slack * LIMIT_MIN) as usize;
-        let backlog = callers.queued + self.open.len();
+        let backlog = callers.queued + self.open;
         // Without finality the node is idle, or the network is halted. Then only the pool's limits apply.
         let is_within = backlog + unreported < limit || self.final_at.is_none_or(|at| now >= at.plus_ms(halt_ms));
         if !is_recent(std::mem::replace(&mut callers.asked_at, now), now) || is_within {

@@ -1,11 +1,11 @@
 //! The progress of a node that is behind, and the obstacles in its way. `status` puts them into words.
 //!
 //! The tasks of `sync` write most of this state. The node sets `is_archive` when it starts, and the driver sets
-//! `awaited_tip` and `snapshot_wanted`.
+//! `snapshot_wanted`.
 
 use super::Counter;
 use arc_swap::ArcSwapOption;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 use timecoin_protocol::validator::Height;
 use tokio::sync::Notify;
@@ -15,12 +15,6 @@ use tokio::sync::Notify;
 pub(crate) struct SyncProgress {
     /// Whether this node fetches all blocks, and never a snapshot.
     pub(crate) is_archive: AtomicBool,
-    /// The tip of the vote history while it is ahead of the chain, otherwise 0 (D-16).
-    pub(crate) awaited_tip: AtomicU64,
-    /// Whether all peers that are ahead lack the next block.
-    pub(crate) lacks_source: AtomicBool,
-    /// Whether peers have long claimed later blocks, and none has arrived.
-    pub(crate) is_starved: AtomicBool,
     /// Whether the disk is too full for the snapshot that this node needs.
     pub(crate) lacks_room: AtomicBool,
     /// The reason for holding at a block or snapshot with unknown rules, if this node does (N-24).

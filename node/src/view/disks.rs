@@ -5,7 +5,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use dashmap::DashMap;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use timecoin_protocol::validator::Height;
 use tokio::sync::Notify;
@@ -22,6 +22,8 @@ pub(crate) struct DataRead {
     pub(crate) fullest: Option<(u64, PathBuf)>,
     /// The height from which on all blocks are kept, and its date in milliseconds.
     pub(crate) first_block: Option<(Height, u64)>,
+    /// The bytes that count against `node.prune`, if that is set.
+    pub(crate) prunable_bytes: Option<u64>,
 }
 
 /// The disks of the data directory and the vote history.
@@ -30,6 +32,8 @@ pub(crate) struct Disks {
     /// Paths whose disks do not complete a write.
     hung: Mutex<BTreeSet<PathBuf>>,
     pub(crate) data: DiskRead<DataRead>,
+    /// The value of `node.prune`, if it is in force.
+    pub(crate) prune_bytes: OnceLock<u64>,
     /// Free space on the disk of the vote history at the last check.
     pub(crate) history_free_bytes: ArcSwapOption<u64>,
     /// Paths beside which no file can be created, each with the cause and the remedy.

@@ -6,10 +6,11 @@
 //!
 //! | Part | Written by |
 //! |---|---|
-//! | pool, outcomes, chain state, gauges, events | the driver's `ViewWriter`, once a turn is durable |
+//! | payments, chain state, [`Standing`], events | the driver's `ViewWriter`, once a turn is durable |
 //! | peers, and this node's addresses | the swarm |
 //! | validators' nodes, the clock's offset, the coming rules | validator discovery |
-//! | validators that are heard or accused | the verifiers, and the driver |
+//! | validators that are heard | the verifiers |
+//! | validators that are accused | the verifiers, and the driver |
 //! | downloads and their obstacles | the tasks of `sync`, and the driver |
 //! | disks and files | the monitors in `node`, and the health checks |
 //!
@@ -19,12 +20,12 @@
 //!
 //! - **A single value** is swapped whole, or is an atomic number. Loading it takes no lock that
 //!   consensus could wait for, but two values may be from different moments.
-//! - **A map**, such as `pool` or `outcomes`, changes while it is read. The writer needs the same locks, so
+//! - **A map**, such as that of the [`Payments`], is locked while it is read. The writer needs the same lock, so
 //!   a reader must copy an entry and let go at once.
 //! - **A pin** is for answers about money, which need pool and ledger of one moment. It is a snapshot
 //!   that a query can keep for as long as it likes, without holding up the writer (`pinned.rs`).
-//! - **A subscription** is a bounded broadcast channel. A slow subscriber loses the oldest events and is
-//!   told so; the writer never waits for it.
+//! - **A subscription** is a bounded queue of events. A slow subscriber loses the oldest and is told so; the writer
+//!   never waits for it.
 //!
 //! # Invariants
 //!
@@ -52,11 +53,14 @@ mod payments;
 mod pinned;
 mod pool;
 mod queued_gossip;
+mod standing;
+mod subscriptions;
 mod tip;
 mod weights;
 mod work;
 
 pub(crate) use backlog::CallerGroup;
+pub use backlog::Ticket;
 pub(crate) use calls::DriverHandle;
 pub use calls::{Call, Question, SubmitError};
 pub use catch_up::Fetching;
@@ -66,17 +70,20 @@ pub(crate) use disks::{DataRead, DiskRead};
 pub use events::ViewEvent;
 pub(crate) use gap::{GapCause, Hearing, Heartbeat};
 pub use network::MasternodeEntry;
-pub(crate) use network::{Invitation, Upgrade, listed_by, ready_rules};
-pub use payments::{Outcome, PoolEntry};
+pub(crate) use network::{Invitation, Upgrade, is_ready, listed_by, ready_rules};
+pub use payments::{Outcome, Payments, PoolEntry};
 pub(crate) use pinned::Pinned;
 pub(crate) use pool::{Pool, parties};
 pub(crate) use queued_gossip::QueuedGossip;
+pub use standing::Standing;
+pub(crate) use subscriptions::{Missed, Subscription};
 pub(crate) use tip::{Arrival, TipAge};
 pub(crate) use weights::{real_total, real_weight};
 
 use crate::bounds::EVENTS_MAX;
 use crate::clock::Clock;
 use crate::config::{Profile, WatchedValidator};
+use crate::mutex::lock;
 use crate::network::{PeerInfo, PeerRules, RelayNeeds, SwarmHandles};
 use crate::store::{ChainReader, KeptSnapshots, Pressure, StoreError};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -84,13 +91,13 @@ use dashmap::{DashMap, DashSet};
 use libp2p::{Multiaddr, PeerId};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Instant;
 use timecoin_api::BootstrapPeer;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::block::EvidenceKind;
-use timecoin_protocol::engine::{Admitted, Gauges, Participation, Status, Support, Time};
+use timecoin_protocol::engine::{Admitted, Status, Support, Time};
 use timecoin_protocol::finality::Certificate;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
@@ -135,26 +142,21 @@ pub struct View {
     pub state: ArcSwap<ChainState>,
     /// The arrival of the last block.
     pub(crate) arrival: ArcSwap<Arrival>,
-    /// Gauges as of the last turn.
-    pub gauges: ArcSwap<Gauges>,
-    /// Participation of each validator as this node has seen it, in the order of the set; refreshed
-    /// with each block.
-    pub participation: ArcSwap<Vec<Participation>>,
+    /// The gauges, and the distance from the peers.
+    pub standing: ArcSwap<Standing>,
     /// Warnings about blocks that lack this validator's precommit.
     pub(crate) own_votes: omissions::OwnVotes,
-    /// The pool, by txid. It changes while it is read, and may have payments of the last block.
-    pub pool: DashMap<Txid, PoolEntry>,
+    payments: Mutex<Payments>,
     /// The pool and the ledger that readers pin. They follow the published events.
     current: pinned::Current,
     /// Whether the pool and the ledger may lack final payments.
     hearing: Mutex<Hearing>,
-    /// Recent outcomes, by txid (bounded by `OUTCOMES_MAX`).
-    pub outcomes: DashMap<Txid, Outcome>,
-    events: broadcast::Sender<ViewEvent>,
+    subscriptions: subscriptions::Subscriptions,
+    /// The events one by one, once a program has asked for them.
+    events: OnceLock<broadcast::Sender<ViewEvent>>,
     blocks: broadcast::Sender<ViewEvent>,
 
-    // Written by the driver, also while it takes inputs and sends votes (`driver/mod.rs`,
-    // `driver/effects.rs`, `sync/peer_heights.rs`).
+    // Written by the driver, also while it takes inputs and sends votes (`driver/mod.rs`, `driver/effects.rs`).
     /// The last height at which each validator voted.
     pub(crate) last_votes: last_votes::LastVotes,
     /// Payments that were restored from the journal at the start.
@@ -163,8 +165,6 @@ pub struct View {
     pub payment_votes: Counter,
     /// Whether the driver spaces its turns, because the machine lacks processor time.
     pub(crate) is_pacing: AtomicBool,
-    /// Median height claimed by peers; 0 until one has answered.
-    pub peers_height: AtomicU64,
 
     // Written by the swarm (`network/peers`). `node/wiring.rs` shares these with it.
     /// Connected peers, refreshed each second.
@@ -201,6 +201,10 @@ pub struct View {
     /// Whether a snapshot is preferred to blocks when this node is far behind.
     pub prefers_snapshot: AtomicBool,
 
+    // Written by the verifiers.
+    /// Arrival time of each validator's latest gossiped vote or proposal. It may have former validators.
+    pub heard: DashMap<PublicKey, Instant>,
+
     // Written by RPC, or by the program that embeds the node.
     /// Whether networking is enabled. The swarm watches this.
     pub network_active: watch::Sender<bool>,
@@ -212,12 +216,6 @@ pub struct View {
     /// Snapshots of the chain for nodes that join.
     /// The snapshot writer (`sync/keep.rs`) and the RPC method `exportsnapshot` write them.
     pub snapshots: KeptSnapshots,
-    /// Whether the node is in sync with its peers.
-    /// The driver writes it. The snapshot fetcher also clears it when the node holds.
-    pub synced: AtomicBool,
-    /// Arrival time of each validator's latest gossiped vote or proposal.
-    /// The verifiers add entries, and the driver removes those of former validators.
-    pub heard: DashMap<PublicKey, Instant>,
     /// Validators with pending evidence against them, and its kind.
     /// The verifiers and the driver add entries, and the driver removes them.
     pub accused: DashMap<PublicKey, EvidenceKind>,
@@ -275,11 +273,9 @@ impl View {
             peer_id,
             state: ArcSwap::from_pointee(state),
             chain,
-            pool: DashMap::new(),
+            payments: Mutex::default(),
             hearing: Mutex::new(Hearing::Complete),
-            outcomes: DashMap::new(),
-            gauges: ArcSwap::from_pointee(Gauges::default()),
-            participation: ArcSwap::from_pointee(Vec::new()),
+            standing: ArcSwap::default(),
             peers: Arc::default(),
             bootstrap: Arc::default(),
             relay_needs: Arc::default(),
@@ -292,10 +288,8 @@ impl View {
             listening: ArcSwap::from_pointee(Vec::new()),
             restored: DashSet::new(),
             started_at,
-            synced: AtomicBool::new(false),
             clock_ahead_ms: AtomicI64::new(0),
             is_pacing: AtomicBool::new(false),
-            peers_height: AtomicU64::new(0),
             payment_votes: Counter::default(),
             overload: Overload::default(),
             backlog: backlog::Backlog::default(),
@@ -305,7 +299,8 @@ impl View {
             network_active: watch::Sender::new(true),
             peer_id_in_use: Arc::default(),
             watched: ArcSwap::default(),
-            events: broadcast::channel(EVENTS_MAX).0,
+            subscriptions: subscriptions::Subscriptions::default(),
+            events: OnceLock::new(),
             blocks: broadcast::channel(BLOCK_EVENTS_MAX).0,
             driver: Arc::new(DriverHandle::new(calls)),
         }
@@ -331,7 +326,7 @@ impl View {
     /// Returns whether this node is so far behind that a newer snapshot must exist.
     #[must_use]
     pub(crate) fn is_far_behind(&self) -> bool {
-        self.is_far_below(self.state.load().height, Height(self.peers_height.load(Ordering::Relaxed)))
+        self.is_far_below(self.state.load().height, self.standing.load().peers_height)
     }
 
     /// Returns whether a snapshot must exist between the heights `own` and `peers`.
@@ -346,7 +341,7 @@ impl View {
             return Some("its disk hangs; `timed healthcheck` names it");
         }
         // Fetched blocks always come faster than they are written, and such a node is not taken for current.
-        if self.synced.load(Ordering::Relaxed) && self.chain.pressure() == Pressure::Stalled {
+        if self.is_synced() && self.chain.pressure() == Pressure::Stalled {
             return Some("it waits for its ledger, which is written too slowly");
         }
         self.chain
@@ -374,12 +369,17 @@ impl View {
     /// Subscribes to future events.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<ViewEvent> {
-        self.events.subscribe()
+        self.events.get_or_init(|| broadcast::channel(EVENTS_MAX).0).subscribe()
+    }
+
+    /// Like [`subscribe`](Self::subscribe), but the events come by turns, and are not copied.
+    pub(crate) fn follow(&self) -> Subscription {
+        self.subscriptions.add()
     }
 
     /// Returns the number of readers of all events.
     pub(crate) fn subscribers(&self) -> usize {
-        self.events.receiver_count()
+        self.subscriptions.len()
     }
 
     /// Subscribes to future blocks alone. Only the latest ones wait for a slow reader.
@@ -387,25 +387,32 @@ impl View {
         self.blocks.subscribe()
     }
 
-    /// Shows an event to queries, and sends it to all subscribers. [`pool`](Self::pool) and
-    /// [`chain`](Self::chain) must already have the change that it reports.
-    pub fn publish(&self, event: ViewEvent) {
-        match &event {
-            ViewEvent::Admitted(_, Admitted { txid, .. }) | ViewEvent::Status { txid, .. } => {
-                self.show_entry(*txid, self.pool.get(txid).map(|entry| entry.clone()));
-            }
-            ViewEvent::Block(_, delta) => self.show_block(delta),
-            ViewEvent::FinalityLost => {}
-        }
-        self.announce(event);
+    /// Locks the pool and the recent outcomes. The driver's writer waits until the guard is dropped.
+    pub fn payments(&self) -> MutexGuard<'_, Payments> {
+        lock(&self.payments)
     }
 
-    /// Sends an event to all subscribers. Its change must already be visible to queries.
-    pub(crate) fn announce(&self, event: ViewEvent) {
-        if matches!(event, ViewEvent::Block(..)) {
-            let _ = self.blocks.send(event.clone());
+    /// Shows an event to queries, and sends it to all subscribers. [`payments`](Self::payments) and
+    /// [`chain`](Self::chain) must already have the change that it reports.
+    pub fn publish(&self, event: ViewEvent) {
+        if let ViewEvent::Block(_, delta) = &event {
+            self.show_block(delta);
         }
-        let _ = self.events.send(event);
+        self.announce(&Arc::from([event]));
+    }
+
+    /// Sends events to all subscribers. Their changes must already be visible to queries.
+    pub(crate) fn announce(&self, events: &subscriptions::Events) {
+        self.subscriptions.send(events);
+        // A send fails only if nobody listens.
+        for event in events.iter() {
+            if matches!(event, ViewEvent::Block(..)) {
+                let _ = self.blocks.send(event.clone());
+            }
+            if let Some(one_by_one) = self.events.get() {
+                let _ = one_by_one.send(event.clone());
+            }
+        }
     }
 
     /// Submits a transaction for admission. With `test_only`, it is only checked, and **not sent**.
@@ -435,11 +442,8 @@ impl View {
 
     /// Like [`outcome`](Self::outcome), but a failed read does not pass for an unknown transaction (P-10).
     pub(crate) fn try_outcome(&self, txid: &Txid) -> Result<Option<Outcome>, StoreError> {
-        if let Some(entry) = self.pool.get(txid) {
-            return Ok(Some(entry.outcome()));
-        }
-        if let Some(outcome) = self.outcomes.get(txid) {
-            return Ok(Some(outcome.clone()));
+        if let Some(outcome) = self.payments().outcome(txid) {
+            return Ok(Some(outcome));
         }
         let height = self.chain.transaction(txid)?.map(|stored| stored.height);
         // The ledger has a block before balances do, and the next answer must show a final payment (P-9).

@@ -31,9 +31,11 @@ pub(crate) struct Upgrade {
     pub(crate) since_ms: u64,
     /// Earliest date of the change, in milliseconds since 1970 UTC.
     pub(crate) first_date_ms: u64,
-    /// Connected validators that list the set.
+    /// Connected validators that are ready for the set.
     pub(crate) ready: BTreeSet<PublicKey>,
     pub(crate) ready_weight: Weight,
+    /// Weight of the validators that are not connected.
+    pub(crate) unknown_weight: Weight,
     pub(crate) total_weight: Weight,
 }
 
@@ -48,26 +50,48 @@ pub(crate) struct Invitation {
     pub(crate) wallet: std::sync::OnceLock<String>,
 }
 
-/// Returns the sets that a validator's node lists, newest first; none unless it is connected.
-pub(crate) fn listed_by(view: &View, validator: &PublicKey) -> Vec<Listing> {
+/// Returns the sets that a validator's node lists, newest first, if it is this node or connected to it.
+pub(crate) fn listed_by(view: &View, validator: &PublicKey) -> Option<Vec<Listing>> {
     if view.validator == Some(*validator) {
-        return view.peer_rules.own().to_vec();
+        return Some(view.peer_rules.own().to_vec());
     }
-    view.masternodes.get(validator).map(|node| view.peer_rules.of(&node.peer)).unwrap_or_default()
+    view.peer_rules.of(&view.masternodes.get(validator)?.peer)
 }
 
-/// Returns the latest set that each validator of this epoch and the next lists exactly as this node. It is the
-/// engine's input for its vote on a change of the rules (U-4).
+/// Returns whether a node that has `listed` its sets is ready for `set` (U-4). The vote and every display ask here.
+///
+/// A node lists only its newest sets. One of those vouches for all earlier ones, if it is exactly one of our `own`.
+pub(crate) fn is_ready(listed: &[Listing], own: &[Listing], set: &Listing) -> bool {
+    let vouches = |later: &Listing| later.number > set.number && own.contains(later) && own.contains(set);
+    listed.iter().any(|listing| listing == set || vouches(listing))
+}
+
+/// Returns the latest of this node's sets that each validator of this epoch and the next is ready for. It is the
+/// engine's input for its vote on a change of the rules (U-5).
 pub(crate) fn ready_rules(view: &View, state: &ChainState) -> BTreeMap<PublicKey, RuleSet> {
+    let own = view.peer_rules.own();
     let latest = |key: PublicKey| {
-        let shared = listed_by(view, &key).into_iter().find(|listing| view.peer_rules.own().contains(listing))?;
-        Some((key, RuleSet::new(shared.number)?))
+        let listed = listed_by(view, &key)?;
+        Some((key, RuleSet::new(own.iter().find(|set| is_ready(&listed, own, set))?.number)?))
     };
-    state
-        .validators
-        .members()
-        .iter()
-        .chain(state.next_validators.members())
-        .filter_map(|member| latest(member.key))
-        .collect()
+    let members = state.validators.members().iter().chain(state.next_validators.members());
+    members.filter_map(|member| latest(member.key)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression test: nodes that listed only later sets were shown as not ready, although their votes counted.
+    #[test]
+    fn a_later_set_vouches_for_the_earlier_ones_only_in_the_form_that_this_node_has_u_4() {
+        let set = |number| Listing { number, date_ms: 0, fingerprint: 0 };
+        let other = |number| Listing { fingerprint: 1, ..set(number) };
+        let own = [5, 4, 3, 2].map(set);
+        let ready = |listed: &[Listing]| (2..=6).filter(|it| is_ready(listed, &own, &set(*it))).collect::<Vec<u32>>();
+        assert_eq!(ready(&[set(5), set(4)]), [2, 3, 4, 5]);
+        assert_eq!(ready(&[set(6), set(5)]), [2, 3, 4, 5, 6]);
+        assert_eq!(ready(&[other(5), set(4)]), [2, 3, 4]);
+        assert!(ready(&[other(5), other(4)]).is_empty() && !is_ready(&[set(5), set(4)], &own, &other(4)));
+    }
 }

@@ -7,7 +7,7 @@
 //! data structures, so pins share their memory, and a change copies only the nodes that it touches.
 //!
 //! Changing the persistent pool is expensive, and all payments pass the writer's one thread. So the
-//! writer only notes the latest entry of each payment, and the next reader applies those. A payment
+//! writer only marks the payments that it changes, and the next reader applies those. A payment
 //! that comes and goes between two pins never enters the persistent pool.
 //!
 //! The writer applies whole turns, whose events make sense only together: a block is followed by the
@@ -24,16 +24,14 @@
 //!   closes, so a pin takes the ledger of the chain state, which may not be the newest.
 //! - Everything that tells a client of a change happens behind the gate. The client's next pin
 //!   therefore has that change.
-//! - The writer waits for a reader only while that copies a few pointers. Readers wait for each other
-//!   while one applies the noted changes, but never during a query or a disk read.
+//! - The writer waits for a reader only while that copies the entries that have changed since the last pin.
+//!   Readers wait for each other while one applies those, but never during a query or a disk read.
 
+use super::View;
 use super::pool::Pool;
-use super::{PoolEntry, View};
 use crate::mutex::lock;
 use crate::store::ChainReader;
-use hashbrown::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
-use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::{BlockDelta, ChainState};
 
 /// A state that the node was in, which never changes.
@@ -47,7 +45,7 @@ pub(crate) struct Pinned {
     pub(crate) pool: Pool,
 }
 
-/// The state that readers pin. Locks are taken in the order of the fields; the writer only tries `pool`.
+/// The state that readers pin. Locks are taken in the order of the fields, and that of the payments last.
 #[derive(Debug)]
 pub(super) struct Current {
     /// The pool as of the last pin.
@@ -59,8 +57,6 @@ pub(super) struct Current {
 /// The writer's notes for the next pin.
 #[derive(Debug)]
 struct Noted {
-    /// The latest entry of each payment that has changed since the last pin, or `None` if it has left.
-    entries: HashMap<Txid, Option<PoolEntry>>,
     last_block: Option<Arc<BlockDelta>>,
     /// Whether the last block came after the last pin.
     is_block_new: bool,
@@ -70,30 +66,8 @@ struct Noted {
 
 impl Current {
     pub(super) fn new(chain: &ChainReader) -> Self {
-        let noted = Noted { entries: HashMap::new(), last_block: None, is_block_new: false, announced: chain.pinned() };
+        let noted = Noted { last_block: None, is_block_new: false, announced: chain.pinned() };
         Self { pool: Mutex::default(), gate: RwLock::new(()), noted: Mutex::new(noted) }
-    }
-
-    /// Adds or replaces a payment, or removes it if there is no `entry`.
-    pub(super) fn set(&self, txid: Txid, entry: Option<PoolEntry>) {
-        let mut noted = lock(&self.noted);
-        // Without readers, notes of removals would pile up. A reader that holds the pool is about to take
-        // the notes, or may be adding this payment.
-        if entry.is_none() && self.pool.try_lock().is_ok_and(|pool| !pool.has(&txid)) {
-            noted.entries.remove(&txid);
-        } else {
-            noted.entries.insert(txid, entry);
-        }
-    }
-
-    /// Notes a block, which `chain` already has, and removes any payments that are left of the one before.
-    pub(super) fn add_block(&self, block: &Arc<BlockDelta>, chain: &ChainReader) {
-        let before = lock(&self.noted).last_block.clone();
-        before.iter().flat_map(|before| &before.txids).for_each(|txid| self.set(*txid, None));
-        let mut noted = lock(&self.noted);
-        noted.last_block = Some(Arc::clone(block));
-        noted.is_block_new = true;
-        noted.announced = chain.pinned();
     }
 }
 
@@ -108,23 +82,24 @@ impl View {
         let newest = self.chain.pinned();
         let is_ahead = newest.tip() > state.height && noted.announced.tip() == state.height;
         let chain = if is_ahead { noted.announced.pinned() } else { newest };
-        let entries = std::mem::take(&mut noted.entries);
+        let (gone, changed) = lock(&self.payments).take_changes();
         let new_block = std::mem::take(&mut noted.is_block_new).then(|| noted.last_block.clone()).flatten();
         drop((noted, between_turns));
 
-        entries.into_iter().for_each(|(txid, entry)| pool.set(txid, entry));
+        gone.iter().for_each(|txid| pool.remove(txid));
+        changed.into_iter().for_each(|entry| pool.set(entry));
         new_block.into_iter().for_each(|block| pool.hide(&block.txids));
         Pinned { state, chain, pool: pool.clone() }
     }
 
-    /// Shows a payment's entry in [`pool`](Self::pool), or its removal, to later pins.
-    pub(crate) fn show_entry(&self, txid: Txid, entry: Option<PoolEntry>) {
-        self.current.set(txid, entry);
-    }
-
     /// Shows a block, which [`chain`](Self::chain) already has, to later pins.
     pub(crate) fn show_block(&self, block: &Arc<BlockDelta>) {
-        self.current.add_block(block, &self.chain);
+        let mut noted = lock(&self.current.noted);
+        // Pins hide only the last block. Any payment that is left of the one before would count twice.
+        let before = noted.last_block.replace(Arc::clone(block));
+        before.iter().flat_map(|before| &before.txids).for_each(|txid| self.payments().remove(txid));
+        noted.is_block_new = true;
+        noted.announced = self.chain.pinned();
     }
 
     /// Makes all changes until the guard is dropped appear to readers at once.
@@ -137,11 +112,13 @@ impl View {
 mod tests {
     use super::*;
     use crate::store::Store;
+    use crate::view::PoolEntry;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
     use timecoin_protocol::amount::Amount;
     use timecoin_protocol::bounds::BOND_UNITS_MIN;
     use timecoin_protocol::engine::{Admitted, Status, Time};
+    use timecoin_protocol::hash::Txid;
     use timecoin_protocol::transaction::{Transaction, TransactionBody};
     use timecoin_testkit::{bond, devnet, key};
 
@@ -153,16 +130,16 @@ mod tests {
     }
 
     /// Returns an entry whose time of admission tells its versions apart.
-    fn entry(txid: Txid, version: u64) -> Option<PoolEntry> {
+    fn entry(txid: Txid, version: u64) -> PoolEntry {
         let body = TransactionBody { inputs: Vec::new(), outputs: Vec::new(), memo: Vec::new(), signers: Vec::new() };
-        Some(PoolEntry {
+        PoolEntry {
             transaction: Arc::new(Transaction::new(body, Vec::new())),
             admitted: Admitted { txid, fee: Amount(1), bytes: 1, conflict: None },
             admitted_at: Time(version),
             status: Status::Pending,
             prepared_at: None,
             final_at: None,
-        })
+        }
     }
 
     fn block(view: &View, txids: Vec<Txid>) -> Arc<BlockDelta> {
@@ -178,24 +155,11 @@ mod tests {
     #[test]
     fn payments_that_no_reader_has_seen_leave_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
-        let view = view(dir.path());
-        let [pooled, unseen] = [1, 2].map(|byte| Txid([byte; 32]));
-        view.show_entry(pooled, entry(pooled, 0));
-        view.show_block(&block(&view, vec![pooled, unseen]));
-        [pooled, unseen].into_iter().for_each(|txid| view.show_entry(txid, None));
-        view.show_block(&block(&view, Vec::new()));
-        assert!(lock(&view.current.noted).entries.is_empty());
-    }
-
-    #[test]
-    fn a_payment_that_leaves_while_a_reader_adds_it_is_gone_at_the_next_pin_p_9() {
-        let dir = tempfile::tempdir().unwrap();
         let (view, txid) = (view(dir.path()), Txid([1; 32]));
-        let mut pool = lock(&view.current.pool);
-        view.show_entry(txid, None);
-        pool.set(txid, entry(txid, 0));
-        drop(pool);
-        assert!(view.pin().pool.get(&txid).is_none());
+        view.payments().admit(entry(txid, 0), None);
+        view.payments().remove(&txid);
+        let (gone, changed) = view.payments().take_changes();
+        assert!(gone.is_empty() && changed.is_empty());
     }
 
     proptest! {
@@ -208,12 +172,16 @@ mod tests {
             for (version, (step, byte)) in (0..).zip(steps) {
                 let txid = Txid([byte; 32]);
                 match step {
-                    0..=2 => {
-                        view.show_entry(txid, entry(txid, version));
+                    0 | 1 => {
+                        view.payments().admit(entry(txid, version), None);
                         pool.insert(txid, version);
                     }
+                    2 => {
+                        view.payments().edit(&txid).into_iter().for_each(|(entry, _)| entry.admitted_at = Time(version));
+                        pool.entry(txid).and_modify(|known| *known = version);
+                    }
                     3 => {
-                        view.show_entry(txid, None);
+                        view.payments().remove(&txid);
                         pool.remove(&txid);
                     }
                     4 => {

@@ -1,4 +1,6 @@
 //! The pool as readers pin it. An index by address spares a wallet's call the payments of others.
+//!
+//! Payments with over eight outputs and signers are not indexed, and every query reads them.
 
 use super::PoolEntry;
 use hashbrown::{DefaultHashBuilder, HashSet};
@@ -25,20 +27,21 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// Adds or replaces a payment, or removes it if there is no `entry`.
-    pub(super) fn set(&mut self, txid: Txid, entry: Option<PoolEntry>) {
-        match (self.entries.get_mut(&txid), entry) {
-            (Some(old), Some(entry)) => *old = entry,
-            (None, Some(entry)) => {
-                keys(&entry.transaction).into_iter().for_each(|key| self.list(key, txid));
-                self.entries.insert_mut(txid, entry);
-            }
-            (Some(old), None) => {
-                keys(&old.transaction).into_iter().for_each(|key| self.unlist(key, &txid));
-                self.entries.remove_mut(&txid);
-            }
-            (None, None) => {}
+    /// Adds or replaces a payment.
+    pub(super) fn set(&mut self, entry: PoolEntry) {
+        let txid = entry.admitted.txid;
+        if let Some(old) = self.entries.get_mut(&txid) {
+            *old = entry;
+        } else {
+            keys(&entry.transaction).into_iter().for_each(|key| self.list(key, txid));
+            self.entries.insert_mut(txid, entry);
         }
+    }
+
+    pub(super) fn remove(&mut self, txid: &Txid) {
+        let Some(old) = self.entries.get(txid) else { return };
+        keys(&old.transaction).into_iter().for_each(|key| self.unlist(key, txid));
+        self.entries.remove_mut(txid);
     }
 
     fn list(&mut self, key: Option<Owner>, txid: Txid) {
@@ -59,11 +62,6 @@ impl Pool {
     /// Hides the payments of a new block, instead of those of the block before.
     pub(super) fn hide(&mut self, txids: &[Txid]) {
         self.last_block = Arc::new(txids.iter().copied().collect());
-    }
-
-    /// Returns whether a payment has an entry, even a hidden one.
-    pub(super) fn has(&self, txid: &Txid) -> bool {
-        self.entries.contains_key(txid)
     }
 
     pub(crate) fn get(&self, txid: &Txid) -> Option<&PoolEntry> {
@@ -135,7 +133,7 @@ mod tests {
             prepared_at: None,
             final_at: None,
         };
-        pool.set(txid, Some(entry));
+        pool.set(entry);
         txid
     }
 
@@ -150,8 +148,8 @@ mod tests {
         assert_eq!(listed(&pool), [1, 1, 0]);
         let large = add(&mut pool, INDEXED_PARTIES_MAX);
         assert_eq!((listed(&pool), pool.by_party.size()), ([2, 2, 1], 3));
-        pool.set(small, None);
-        pool.set(large, None);
+        pool.remove(&small);
+        pool.remove(&large);
         assert!(pool.by_party.is_empty() && pool.entries.is_empty());
     }
 
@@ -162,7 +160,7 @@ mod tests {
         let before = pool.clone();
         pool.hide(&[txid]);
         assert!(pool.get(&txid).is_none() && pool.iter().count() == 0 && listed(&pool) == [0; 3]);
-        pool.set(txid, None);
+        pool.remove(&txid);
         assert!(before.get(&txid).is_some() && before.iter().count() == 1 && listed(&before) == [1, 1, 0]);
     }
 }

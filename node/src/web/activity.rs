@@ -4,7 +4,7 @@ use super::bounds::{
     BEAT_MS, BEAT_MS_PER_BROWSER, GATHER_MS, RECALLED_BLOCKS_MAX, RECENT_PAYMENTS_MAX, SPAN_SAMPLES_MAX,
 };
 use crate::mutex::lock;
-use crate::view::{Outcome, View, ViewEvent};
+use crate::view::{Outcome, Subscription, View, ViewEvent};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -13,7 +13,6 @@ use timecoin_protocol::engine::{Status, Time};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
-use tokio::sync::broadcast::Receiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -69,6 +68,20 @@ impl Memory {
         if let Some(micros) = micros {
             self.measure(at.0 / SPAN_MICROS, micros);
         }
+    }
+
+    /// Applies an event. Returns whether pages show it.
+    fn apply(&mut self, event: &ViewEvent) -> bool {
+        match event {
+            ViewEvent::Status {
+                txid,
+                outcome: Outcome { status: Status::Final(_), final_at: Some(at), admitted_at, .. },
+                ..
+            } => self.note(*txid, None, *at, *admitted_at),
+            ViewEvent::Block(block, delta) => self.complete(&delta.txids, &block.block.transactions),
+            _ => return false,
+        }
+        true
     }
 
     fn measure(&mut self, number: u64, micros: u64) {
@@ -151,12 +164,7 @@ impl Activity {
     }
 
     /// Processes events until `stop`.
-    pub async fn follow(
-        self: Arc<Self>,
-        view: Weak<View>,
-        mut subscription: Receiver<ViewEvent>,
-        stop: CancellationToken,
-    ) {
+    pub(crate) async fn follow(self: Arc<Self>, view: Weak<View>, subscription: Subscription, stop: CancellationToken) {
         let Some(reader) = view.upgrade() else { return };
         let stored = tokio::task::spawn_blocking(move || stored_payments(&reader)).await;
         for transaction in stored.unwrap_or_default().into_iter().rev() {
@@ -171,33 +179,20 @@ impl Activity {
             }
             // Events gather for a moment, so that they share a wake-up.
             let gather = async {
-                let first = if has_changed { None } else { Some(subscription.recv().await) };
+                if !has_changed {
+                    subscription.ready().await;
+                }
                 sleep(Duration::from_millis(GATHER_MS)).await;
-                first
             };
-            let (Some(first), Some(view)) = (stop.run_until_cancelled(gather).await, view.upgrade()) else { return };
+            let (Some(()), Some(view)) = (stop.run_until_cancelled(gather).await, view.upgrade()) else { return };
             // Missed events affect only the overview.
-            has_changed |= first.is_some_and(|first| first.map_or(true, |event| self.apply(&view, &event)));
-            let lost = ViewEvent::drain(&mut subscription, |event| has_changed |= self.apply(&view, event));
+            let mut memory = lock(&self.memory);
+            let lost = subscription.drain(|event| has_changed |= memory.apply(event));
             has_changed |= lost > 0;
-        }
-    }
-
-    /// Applies an event. Returns whether pages show it.
-    fn apply(&self, view: &View, event: &ViewEvent) -> bool {
-        match event {
-            ViewEvent::Status {
-                txid,
-                outcome: Outcome { status: Status::Final(_), final_at: Some(at), admitted_at, .. },
-                ..
-            } => {
-                let transaction = view.pool.get(txid).map(|entry| Arc::clone(&entry.transaction));
-                lock(&self.memory).note(*txid, transaction, *at, *admitted_at);
+            for payment in memory.payments.iter_mut().filter(|payment| payment.transaction.is_none()) {
+                payment.transaction = view.payments().pooled(&payment.txid).map(|entry| Arc::clone(&entry.transaction));
             }
-            ViewEvent::Block(block, delta) => lock(&self.memory).complete(&delta.txids, &block.block.transactions),
-            _ => return false,
         }
-        true
     }
 }
 

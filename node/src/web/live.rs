@@ -1,5 +1,7 @@
 //! Live page updates by long polling. The page script (`assets/live.js`) sends the version it has,
 //! and is answered once there is a newer one.
+//!
+//! Unlike a WebSocket, that needs no second format, and passes proxies.
 
 use super::Site;
 use super::bounds::WAIT_MS_MAX;

@@ -66,7 +66,7 @@ pub async fn serve(options: WebConfig, view: Arc<View>, stop: CancellationToken)
     let listener = TcpListener::bind(options.listen).await?;
     let address = listener.local_addr()?;
     let activity = Arc::new(Activity::default());
-    tokio::spawn(Arc::clone(&activity).follow(Arc::downgrade(&view), view.subscribe(), stop.clone()));
+    tokio::spawn(Arc::clone(&activity).follow(Arc::downgrade(&view), view.follow(), stop.clone()));
     let context = Reader::new(view, stop.clone(), STORAGE_READS_MAX);
     let waiting = Semaphore::new(WAITING_MAX);
     let site = Site { context, activity, waiting, overview: Mutex::default() };

@@ -6,6 +6,7 @@ mod config_files;
 mod db;
 mod example;
 mod history;
+#[path = "../javascript/package.rs"]
 mod javascript;
 mod joining;
 mod json_log;

@@ -42,7 +42,7 @@ fn matches(pattern: &str, text: &str) -> bool {
         let Some((_, after)) = rest.split_once(part) else { return false };
         rest = after;
     }
-    rest.ends_with(last) && !rest.contains('\n')
+    rest.strip_suffix(last).is_some_and(|gap| !gap.contains('\n'))
 }
 
 /// Returns the first node directory whose configuration or cookie a script names.
@@ -80,6 +80,8 @@ impl Reader {
         let environment = [
             ("PATH", installed_path()),
             ("HOME", text(&home).to_owned()),
+            ("NAME", "Riverside's first".to_owned()),
+            ("CONTACT", "ops@example.org".to_owned()),
             ("TIMED_LOG__LEVEL", "error".to_owned()),
             ("TIME_CLI_PASSPHRASE_FILE", text(&passphrase).to_owned()),
         ];
@@ -163,7 +165,10 @@ impl Reader {
         let last = self.last_script.lines().last().unwrap().to_owned();
         poll(|| {
             let Ran { out, err, .. } = &self.ran;
-            if matches(pattern, out.trim_end()) {
+            // The pages leave out the details that follow the verdict of a status.
+            let verdict = pattern.strip_suffix("\n…").filter(|_| last.starts_with(SHOWING[0]));
+            let begins_with = |verdict| out.match_indices('\n').any(|(end, _)| matches(verdict, &out[..end]));
+            if matches(pattern, out.trim_end()) || verdict.is_some_and(begins_with) {
                 return Ok(());
             }
             let difference = format!("{last}\nprints: {out}{err}\nand not: {pattern}");

@@ -180,7 +180,7 @@ fn d_1_a_turn_whose_commit_fails_lets_only_the_body_out_and_ends_the_driver() {
     assert!(answer(admitted).is_none(), "nobody is told that it was admitted");
     assert!(answer(certificate).is_none(), "nobody gets a vote that is not durable");
     assert_eq!(published(solo.commands), [Topic::Transactions]);
-    assert!(solo.view.pool.is_empty());
+    assert!(solo.view.payments().pool().next().is_none());
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn readers_hear_of_a_payments_life_in_order_and_find_it_at_each_station() {
     assert!(outcome.admitted_at.unwrap() < outcome.final_at.unwrap());
     solo.queue.close();
     ended(running).unwrap();
-    assert!(solo.view.pool.is_empty());
+    assert!(solo.view.payments().pool().next().is_none());
 }
 
 fn next(subscription: &mut broadcast::Receiver<ViewEvent>) -> ViewEvent {

@@ -93,7 +93,7 @@ async fn a_validator_key_that_runs_on_two_nodes_signs_on_one_and_nobody_is_accus
     cluster.reaches(0, Height(2)).await;
     let twin = cluster.add_twin(3).await;
     let suspension =
-        within("the second node to be silent", async || match cluster.node(twin).view.gauges.load().signing {
+        within("the second node to be silent", async || match cluster.node(twin).view.standing.load().gauges.signing {
             Signing::Disabled(suspension) => Some(suspension),
             _ => None,
         })
@@ -101,7 +101,7 @@ async fn a_validator_key_that_runs_on_two_nodes_signs_on_one_and_nobody_is_accus
     assert_eq!(suspension.cause, Cause::OwnSignature);
     let height = cluster.node(0).view.state.load().height;
     cluster.reaches(0, Height(height.0 + 6)).await;
-    assert_eq!(cluster.node(3).view.gauges.load().signing, Signing::Enabled);
+    assert_eq!(cluster.node(3).view.standing.load().gauges.signing, Signing::Enabled);
     assert!(cluster.node(0).view.state.load().offenders.is_empty());
     cluster.stop_all().await;
 }

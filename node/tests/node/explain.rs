@@ -153,7 +153,7 @@ async fn a_nearly_full_pool_tells_cheap_payments_at_once_and_serves_dear_ones_p_
     assert_eq!(call("gettransactionfinality", json!([waiting.txid()])).await["result"]["reason"], "fee");
     assert_eq!(send(&waiting, true).await["result"], json!(waiting.txid()), "it was sent before");
     assert_eq!(send(&refused, true).await["error"]["data"]["reason"], "would-wait");
-    assert!(!cluster.node(0).view.pool.contains_key(&refused.txid()));
+    assert!(cluster.node(0).view.payments().pooled(&refused.txid()).is_none());
 
     let fee = call("estimatefee", json!([])).await["result"]["fee"].as_u64().unwrap();
     let change = coin(&cluster.user.public(), FORTUNE - fee);

@@ -11,7 +11,7 @@ use timecoin_protocol::validator::{Epoch, Height};
 const EPOCH_BLOCKS: u64 = 6;
 
 fn signing(cluster: &Cluster, index: usize) -> Signing {
-    cluster.node(index).view.gauges.load().signing
+    cluster.node(index).view.standing.load().gauges.signing
 }
 
 async fn suspension(cluster: &Cluster, index: usize) -> Suspension {

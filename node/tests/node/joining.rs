@@ -86,7 +86,7 @@ async fn a_validator_that_was_off_goes_on_from_a_snapshot_and_votes_d_21() {
     cluster.stop(3).await;
     cluster.restart(3).await;
     let view = &cluster.node(3).view;
-    within("it votes", async || match view.gauges.load().signing {
+    within("it votes", async || match view.standing.load().gauges.signing {
         Signing::Enabled => Some(()),
         Signing::Disabled(_) => panic!("its history has every vote"),
         _ => None,
@@ -118,7 +118,7 @@ pub fn far_behind(
     view: &Arc<timecoin_node::view::View>,
     blockless_max: Duration,
 ) -> (Fetcher, mpsc::Receiver<Command>) {
-    view.peers_height.store(u64::MAX, Ordering::Relaxed);
+    view.amend(|standing| standing.peers_height.0 = u64::MAX);
     let (commands, sent) = mpsc::channel(64);
     let directory = Arc::new(Directory::new(Arc::clone(view)));
     directory.peer_ready(PeerId::random());
@@ -192,7 +192,7 @@ async fn peers_that_lie_or_are_silent_cost_only_their_own_share_d_21() {
     let directory = Arc::new(Directory::new(Arc::clone(&newcomer.view)));
     let conducts = [Conduct::Honest, Conduct::Lying, Conduct::Silent].map(|conduct| (PeerId::random(), conduct));
     conducts.iter().for_each(|(peer, _)| directory.peer_ready(*peer));
-    newcomer.view.peers_height.store(u64::MAX, Ordering::Relaxed);
+    newcomer.view.amend(|standing| standing.peers_height.0 = u64::MAX);
 
     let fetched = CancellationToken::new();
     let fetcher = Fetcher {

@@ -119,6 +119,7 @@ async fn a_node_holds_and_says_why_also_after_a_restart_without_peers_n_24() {
 async fn a_damaged_ledger_is_not_mistaken_for_later_rules_d_11() {
     let home = tempfile::tempdir().unwrap();
     drop(Store::open(&home.path().join("data"), &genesis()).unwrap());
+    crate::store::support::flatten(&home.path().join("data/ledger.redb"));
     edit_database(&home.path().join("data/ledger.redb"), |write| {
         let mut table = write.open_table(redb::TableDefinition::<&[u8; 36], &[u8]>::new("utxos")).unwrap();
         let first = table.first().unwrap().map(|(key, utxo)| (*key.value(), decode_trusted(utxo.value()).unwrap()));

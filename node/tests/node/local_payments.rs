@@ -92,7 +92,7 @@ async fn a_damaged_or_foreign_file_costs_only_its_own_payments() {
     let mut restored = async || {
         cluster.restart(follower).await;
         // Regression test: a node served clients before they could see its restored payments.
-        let txids = Vec::from_iter(cluster.node(follower).view.pool.iter().map(|entry| *entry.key()));
+        let txids = Vec::from_iter(cluster.node(follower).view.payments().pool().map(|entry| entry.admitted.txid));
         cluster.stop(follower).await;
         txids
     };

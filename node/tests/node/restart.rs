@@ -1,7 +1,6 @@
 //! Nodes resume after a stop or crash, and find one another again (N-34, N-35).
 
 use crate::cluster::Cluster;
-use std::sync::atomic::Ordering;
 use timecoin_harness::{WAIT_TIMEOUT, within};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::validator::Height;
@@ -54,10 +53,7 @@ async fn a_follower_syncs_says_so_and_takes_payments() {
     cluster.reaches(0, Height(3)).await;
     let follower = cluster.add_follower().await;
     cluster.reaches(follower, Height(3)).await;
-    within("the follower to be level", async || {
-        cluster.node(follower).view.synced.load(Ordering::Relaxed).then_some(())
-    })
-    .await;
+    within("the follower to be level", async || cluster.node(follower).view.is_synced().then_some(())).await;
     let payment = cluster.payment(0, "through a follower");
     let txid = payment.txid();
     cluster.submit(follower, payment).await;
@@ -73,7 +69,7 @@ async fn a_network_of_one_validator_goes_on_alone_and_its_directory_is_free_afte
         let txid = payment.txid();
         cluster.submit(0, payment).await;
         cluster.committed(txid).await;
-        assert!(cluster.node(0).view.synced.load(Ordering::Relaxed));
+        assert!(cluster.node(0).view.is_synced());
         cluster.stop(0).await;
         let dir = cluster.dir(0).to_owned();
         let genesis = std::sync::Arc::clone(&cluster.genesis);

@@ -78,7 +78,7 @@ async fn a_pool_without_room_for_votes_says_so_at_any_fee_p_6() {
     let mut node = Node::new();
     let (server, submitted) = (node.serve().await, admit_all(&mut node, 0));
     let txid = node.admit(&node.payment(2, &[node.coin(1)], &[(3, 1_000)]), Status::Pending);
-    node.view.gauges.store(Arc::new(Gauges { pool_transactions: 1, vote_rate: None, ..Gauges::default() }));
+    node.view.amend(|standing| standing.gauges = Gauges { pool_transactions: 1, vote_rate: None, ..Gauges::default() });
     assert_eq!(call(&server, "gettransactionfinality", json!([txid])).await.unwrap()["reason"], "fee");
     let params = json!({"rawtxs": [payment(&node, 1, CEILING)], "nowait": true});
     assert_eq!(call(&server, "sendrawtransactions", params).await.unwrap()[0]["error"]["data"]["reason"], "would-wait");

@@ -70,7 +70,7 @@ async fn who_waits_for_what_is_already_decided_is_answered_at_once() {
 
     let lost = Txid([5; 32]);
     let status = Status::Rejected(RejectReason::Conflict(committed.txid()));
-    node.view.outcomes.insert(lost, Outcome::new(status));
+    node.view.payments().finish(lost, Outcome::new(status));
     let told = call(&server, "waittransactionfinality", json!([lost])).await.unwrap();
     assert_eq!((&told["status"], &told["reason"]), (&json!("rejected"), &json!("conflict")));
     assert_eq!(told["conflict"], json!(committed.txid()));
@@ -84,7 +84,7 @@ async fn every_report_of_a_rejection_says_whether_the_payment_can_never_be_final
     let client = connect(&server).await;
     let [lost, evicted, forgotten] = [5, 6, 7].map(|byte| Txid([byte; 32]));
     for (txid, reason) in [(lost, RejectReason::Conflict(forgotten)), (evicted, RejectReason::Evicted)] {
-        node.view.outcomes.insert(txid, Outcome::new(Status::Rejected(reason)));
+        node.view.payments().finish(txid, Outcome::new(Status::Rejected(reason)));
     }
     let paid = payment(&node, 0);
     let txid = paid.txid();

@@ -1,4 +1,4 @@
-//! Searches of the history by memo (`STORE.md` D-29).
+//! Searches of the history by memo (`FORMATS.md` D-29).
 
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, genesis, key, owner};
 use redb::{Database, TableDefinition};

@@ -6,7 +6,6 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_harness::http::{get, get_as};
 use timecoin_harness::within;
 use timecoin_node::config::WatchedValidator;
@@ -46,8 +45,8 @@ async fn numbers_of_the_view_are_metrics() {
     node.commit(&[]);
     node.view.overload.gossip.count();
     node.view.payment_votes.add(4);
-    node.view.peers_height.store(5, Ordering::Relaxed);
-    node.view.gauges.store(Arc::new(Gauges { pool_transactions: 3, round: 2, ..Gauges::default() }));
+    node.view.amend(|standing| standing.peers_height.0 = 5);
+    node.view.amend(|standing| standing.gauges = Gauges { pool_transactions: 3, round: 2, ..Gauges::default() });
     let response = get(address, "/metrics").await;
     let genesis_hash = node.view.genesis_hash;
     let version = env!("CARGO_PKG_VERSION");
@@ -140,7 +139,9 @@ async fn the_reference_describes_every_metric_as_it_is() {
     let calls = Calls::registered(&mut registry);
     let rpc = rpc::serve(node.options(), None, Arc::clone(&node.view), calls, node.stop.clone()).await.unwrap();
     call(&rpc, "getblockcount", json!([])).await.unwrap();
-    node.view.participation.store(Arc::new(vec![Participation { key: key(1).public(), blocks: 1, signed: 1 }]));
+    node.view.amend(|standing| {
+        standing.participation = Arc::new(vec![Participation { key: key(1).public(), blocks: 1, signed: 1 }])
+    });
     node.view.peers.store(Arc::new(vec![PeerInfo {
         peer_id: String::new(),
         address: String::new(),
@@ -220,7 +221,7 @@ async fn what_happens_is_counted() {
 async fn a_node_that_is_not_level_with_the_network_is_alive_but_not_ready() {
     let node = Node::new();
     let address = serve(&node).await;
-    node.view.synced.store(false, Ordering::Relaxed);
+    node.view.amend(|standing| standing.is_caught_up = false);
     assert_eq!(get(address, "/livez").await.status, 200);
     let ready = get(address, "/readyz").await;
     assert_eq!(ready.status, 503);
@@ -258,7 +259,7 @@ async fn watched_validators_are_reported_under_the_operators_names() {
     let address = serve(&node).await;
     for (signed, up) in [(100, 1), (25, 0)] {
         let seen = Participation { key: key(1).public(), blocks: 100, signed };
-        node.view.participation.store(Arc::new(vec![seen]));
+        node.view.amend(|standing| standing.participation = Arc::new(vec![seen]));
         let body = get(address, "/metrics").await.body;
         for line in [
             format!(r#"timecoin_watched_up{{name="Köln \"1\""}} {up}"#),
@@ -274,7 +275,9 @@ async fn watched_validators_are_reported_under_the_operators_names() {
 async fn an_absent_seat_is_no_trouble_for_a_sole_validator_v_7() {
     let node = Node::new();
     let seat = add_absent_validator(&node, Weight::SEAT);
-    node.view.participation.store(Arc::new(vec![Participation { key: seat.key, blocks: 100, signed: 0 }]));
+    node.view.amend(|standing| {
+        standing.participation = Arc::new(vec![Participation { key: seat.key, blocks: 100, signed: 0 }])
+    });
     let address = serve(&node).await;
     let report = get(address, "/healthz?verbose").await.body;
     assert!(report.contains("[+] peers: none, and none needed") && report.contains("[+] quorum: 100 %"), "{report}");

@@ -180,7 +180,6 @@ async fn oversized_requests_are_refused() {
     for first_byte in [TEXT, CONTINUATION, CONTINUATION] {
         socket.send(first_byte, &[b' '; 30_000]).await;
     }
-    assert_eq!(socket.json().await["error"]["code"], -32007);
     assert_eq!(socket.close_code().await, 1009);
     assert_eq!(socket.0.read(&mut [0]).await.unwrap(), 0);
     let mut socket = Socket::open(server, &[]).await.unwrap();

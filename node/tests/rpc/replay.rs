@@ -33,7 +33,7 @@ async fn commit(node: &mut Node, address: SocketAddr, coin: u32) -> [u64; 5] {
     let paid = node.payment(2, &[node.coin(coin)], &[(3, COIN_UNITS - FEE_UNITS)]);
     node.commit(std::slice::from_ref(&paid));
     let outcome = Outcome::new(Status::Final(Path::Block(Fallback::Unseen)));
-    node.view.publish(ViewEvent::Status { txid: paid.txid(), outcome, text: Arc::default() });
+    node.view.publish(ViewEvent::Status { txid: paid.txid(), outcome, text: std::sync::OnceLock::new() });
     let shown = get(address, "/metrics").await.body;
     let value = |name| shown.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
     COUNTERS.map(|name| value(name).unwrap() as u64)
@@ -44,14 +44,14 @@ async fn commit(node: &mut Node, address: SocketAddr, coin: u32) -> [u64; 5] {
 async fn history_counts_for_nothing_and_new_blocks_count_despite_a_wrong_date() {
     let mut node = Node::new();
     let address = serve(&node).await;
-    node.view.synced.store(false, Ordering::Relaxed);
+    node.view.amend(|standing| standing.is_caught_up = false);
     assert_eq!(commit(&mut node, address, 0).await, [0; 5], "before any peer has named its height");
-    node.view.synced.store(true, Ordering::Relaxed);
-    node.view.peers_height.store(2, Ordering::Relaxed);
+    node.view.amend(|standing| standing.is_caught_up = true);
+    node.view.amend(|standing| standing.peers_height.0 = 2);
     assert_eq!(commit(&mut node, address, 1).await, [0; 5], "the last block of the history");
     assert_eq!(commit(&mut node, address, 2).await, [1; 5]);
 
-    node.view.peers_height.store(9, Ordering::Relaxed);
+    node.view.amend(|standing| standing.peers_height.0 = 9);
     assert_eq!(commit(&mut node, address, 3).await, [1, 1, 1, 1, 2], "a later absence concerns the validator");
 }
 
@@ -61,7 +61,7 @@ async fn peers_that_claim_to_be_ahead_do_not_hide_a_block_with_the_date_of_the_v
     let address = serve(&node).await;
     node.commit(&[]);
     get(address, "/metrics").await;
-    node.view.peers_height.store(u64::MAX, Ordering::Relaxed);
+    node.view.amend(|standing| standing.peers_height.0 = u64::MAX);
     // The next block lies 4 s ahead of the corrected date, so this test may take 9 s.
     let ahead_ms = timecoin_node::clock::date().millis() + 3_000 - node.view.state.load().time_ms;
     node.view.clock_ahead_ms.store(ahead_ms.cast_signed(), Ordering::Relaxed);

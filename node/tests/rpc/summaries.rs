@@ -1,4 +1,4 @@
-//! Histories that read no blocks (`STORE.md` D-35).
+//! Histories that read no blocks (`FORMATS.md` D-35).
 
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, key};
 use redb::{Database, TableDefinition};

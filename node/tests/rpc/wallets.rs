@@ -137,3 +137,38 @@ async fn one_call_sends_waits_and_proves_and_can_be_repeated() {
         assert_eq!((proven.unwrap().txid, &answer["status"]), (paid.txid(), &json!("committed")));
     }
 }
+
+#[tokio::test]
+async fn several_payments_are_all_submitted_before_any_is_awaited_and_each_gets_its_own_answer() {
+    let mut node = Node::new();
+    let server = node.serve().await;
+    let [slow, forged, paid] = [0, 1, 2].map(|number| rent(&node, number, ""));
+    let transactions = [&slow, &forged, &paid].map(|transaction| hex::encode(encode(transaction)));
+    let mut ask = async |timeout_ms: u64, committed: &Transaction| {
+        let params = json!([transactions, timeout_ms, null, null, true]);
+        let answers = tokio::spawn(async move { call(&server.address, "sendallandwait", params).await });
+        for _ in &transactions {
+            let Some(Call::Submit(transaction, reply)) = node.calls.recv().await else { panic!("no submission") };
+            let is_forged = transaction.txid() == forged.txid();
+            reply
+                .send(Err(if is_forged { SubmitError::Signature } else { SubmitError::Refused(Refusal::Known) }))
+                .unwrap();
+        }
+        if timeout_ms < 600_000 {
+            node.admit(&slow, Status::Pending);
+        }
+        node.commit(std::slice::from_ref(committed));
+        answers.await.unwrap().unwrap()
+    };
+    let reason = |answer: &Value| answer["error"]["data"]["reason"].clone();
+
+    let first = ask(1_000, &paid).await;
+    assert_eq!([reason(&first[0]), reason(&first[1])], ["timeout", "bad-signature"]);
+    assert_eq!(first[0]["error"]["data"]["txid"], json!(slow.txid()));
+
+    let second = ask(600_000, &slow).await;
+    for (answer, transaction) in [(&first[2], &paid), (&second[0], &slow), (&second[2], &paid)] {
+        let receipt = Receipt::parse(answer["receipt"].as_str().unwrap()).unwrap();
+        assert_eq!((receipt.payment.txid(), &answer["final"]), (transaction.txid(), &json!(true)));
+    }
+}

@@ -31,7 +31,7 @@ fn hang(network: &NetworkDirectory, disk: &Path, named: &Path) {
     let health = node.await_health(&format!("[!] database: the disk with {} hangs;", text(named)));
     assert!(begin.elapsed() < Duration::from_secs(15), "{:?}", begin.elapsed());
     assert!(health.contains("[!] sync: stuck: its disk hangs"), "{health}");
-    assert!(network.status("node-1", &node).starts_with("This node does not vote. It is stuck: its disk hangs"));
+    assert!(network.status("node-1", &node).starts_with("This node does not vote.\nIt is stuck: its disk hangs"));
 
     let threads = || std::fs::read_dir(format!("/proc/{}/task", node.process.id())).unwrap().count();
     let before = threads();

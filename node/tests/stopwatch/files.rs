@@ -1,4 +1,4 @@
-//! The files of a running validator are moved, replaced and deleted in turn (`STORE.md` D-32).
+//! The files of a running validator are moved, replaced and deleted in turn (`FORMATS.md` D-32).
 #![cfg(target_os = "linux")]
 
 use std::fs::{File, read_to_string};
@@ -99,7 +99,7 @@ impl Operator {
     }
 
     fn assert_status(&self, parts: &[&str]) {
-        let status = self.shell("timed validator status --config node-1/config.toml 2>&1").out;
+        let status = self.shell("timed validator status --config node-1/config.toml 2>&1").out.replace('\n', " ");
         assert!(parts.iter().all(|part| status.contains(part)), "{status}");
     }
 

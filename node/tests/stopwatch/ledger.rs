@@ -1,4 +1,4 @@
-//! A ledger whose disk is too slow for its checkpoints, while votes and blocks keep their speed (`STORE.md` D-10).
+//! A ledger whose disk is too slow for its checkpoints, while votes and blocks keep their speed (`FORMATS.md` D-10).
 #![cfg(target_os = "linux")]
 
 use crate::disks::preload;

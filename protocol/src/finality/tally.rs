@@ -4,23 +4,19 @@ use super::{Certificate, Phase, VoteBatch};
 use crate::hash::Txid;
 use crate::mutation::{Mutation, is_broken};
 use crate::validator::{Epoch, ValidatorIndex, ValidatorSet, Weight};
-use alloc::collections::BTreeMap;
-use alloc::collections::btree_map::Entry;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The votes of one phase for one transaction, stored as their batches.
-#[derive(Clone, Debug, Default, Hash)]
-struct PhaseTally {
-    weight: Weight,
-    votes: BTreeMap<ValidatorIndex, Arc<VoteBatch>>,
-}
+/// Number of votes for which a tally has room at first: both phases of four validators.
+const VOTES_EXPECTED: usize = 8;
 
 /// The votes of one epoch for one transaction. A voter counts once in each phase.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Tally {
-    prepare: PhaseTally,
-    commit: PhaseTally,
+    prepare: Weight,
+    commit: Weight,
+    /// The votes as their batches, in order of phase and voter.
+    votes: Vec<((Phase, ValidatorIndex), Arc<VoteBatch>)>,
 }
 
 /// The effect of a vote on a certificate.
@@ -35,11 +31,9 @@ pub enum Certified {
 }
 
 impl Tally {
-    const fn phase(&self, phase: Phase) -> &PhaseTally {
-        match phase {
-            Phase::Prepare => &self.prepare,
-            Phase::Commit => &self.commit,
-        }
+    /// Returns the position of a vote, or the one at which it belongs.
+    fn find(&self, phase: Phase, voter: ValidatorIndex) -> Result<usize, usize> {
+        self.votes.binary_search_by_key(&(phase, voter), |(vote, _)| *vote)
     }
 
     /// Counts the vote of `batch.voter`, which has the position `voter` in the set; the batch must
@@ -51,50 +45,59 @@ impl Tally {
         voter: ValidatorIndex,
         validators: &ValidatorSet,
     ) -> Certified {
-        let tally = match phase {
-            Phase::Prepare => &mut self.prepare,
-            Phase::Commit => &mut self.commit,
-        };
         let Some(member) = validators.at(voter).filter(|member| member.key == batch.voter) else {
             return Certified::Ignored;
         };
-        match tally.votes.entry(voter) {
-            Entry::Vacant(place) => drop(place.insert(Arc::clone(batch))),
-            Entry::Occupied(_) if is_broken(Mutation::VoterCountsTwice) => {}
-            Entry::Occupied(_) => return Certified::Ignored,
+        if self.votes.is_empty() {
+            self.votes.reserve(VOTES_EXPECTED);
         }
-        let before = validators.is_quorum(tally.weight);
-        tally.weight = Weight(tally.weight.0.saturating_add(member.weight.0));
-        if !before && validators.is_quorum(tally.weight) { Certified::Now } else { Certified::No }
+        match self.find(phase, voter) {
+            Err(at) => self.votes.insert(at, ((phase, voter), Arc::clone(batch))),
+            Ok(_) if is_broken(Mutation::VoterCountsTwice) => {}
+            Ok(_) => return Certified::Ignored,
+        }
+        let weight = match phase {
+            Phase::Prepare => &mut self.prepare,
+            Phase::Commit => &mut self.commit,
+        };
+        let before = validators.is_quorum(*weight);
+        *weight = Weight(weight.0.saturating_add(member.weight.0));
+        if !before && validators.is_quorum(*weight) { Certified::Now } else { Certified::No }
     }
 
     /// Returns the weight that voted in `phase`.
     #[must_use]
     pub const fn weight(&self, phase: Phase) -> Weight {
-        self.phase(phase).weight
+        match phase {
+            Phase::Prepare => self.prepare,
+            Phase::Commit => self.commit,
+        }
     }
 
     /// Returns whether `voter` voted in `phase`.
     #[must_use]
     pub fn has_voted(&self, phase: Phase, voter: ValidatorIndex) -> bool {
-        self.phase(phase).votes.contains_key(&voter)
+        self.find(phase, voter).is_ok()
     }
 
-    /// Returns the batch holding each voter's vote in `phase`.
-    #[must_use]
-    pub const fn votes(&self, phase: Phase) -> &BTreeMap<ValidatorIndex, Arc<VoteBatch>> {
-        &self.phase(phase).votes
+    /// Returns the batch that holds the vote of `voter` in `phase`.
+    pub(crate) fn batch_of(&self, phase: Phase, voter: ValidatorIndex) -> Option<&VoteBatch> {
+        self.votes.get(self.find(phase, voter).ok()?).map(|(_, batch)| &**batch)
+    }
+
+    /// Returns the voters of `phase`, in order.
+    pub(crate) fn voters(&self, phase: Phase) -> impl Iterator<Item = ValidatorIndex> {
+        self.votes.iter().filter(move |((other, _), _)| *other == phase).map(|((_, voter), _)| *voter)
     }
 
     /// Returns the batches that hold the votes of `phase`, in order of the voters' keys.
     pub fn batches(&self, phase: Phase) -> impl Iterator<Item = &Arc<VoteBatch>> {
-        self.phase(phase).votes.values()
+        self.votes.iter().filter(move |((other, _), _)| *other == phase).map(|(_, batch)| batch)
     }
 
-    /// Returns the batches that hold votes of either phase; those that hold both are returned
-    /// twice.
+    /// Returns the batches that hold Prepare votes, and then those that hold Commit votes.
     pub(crate) fn all_batches(&self) -> impl Iterator<Item = &Arc<VoteBatch>> {
-        self.batches(Phase::Prepare).chain(self.batches(Phase::Commit))
+        self.votes.iter().map(|(_, batch)| batch)
     }
 
     /// Returns a certificate with just enough Commit votes, in key order, or `None` without a

@@ -1,5 +1,6 @@
 //! Tests of encodings, hashes and signatures.
 
+mod backends;
 mod certificates;
 mod decoders;
 mod evidence;

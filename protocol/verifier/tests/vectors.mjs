@@ -1,4 +1,4 @@
-// Checks the receipts of protocol/tests/vectors/receipts.json with the module, as a browser does. node/tests/cli/javascript.rs starts it.
+// Checks the receipts of protocol/tests/vectors/receipts.json with the module, as a browser does. node/tests/javascript starts it.
 import { readFileSync } from "node:fs";
 import { strict as assert } from "node:assert";
 import { load } from "../verifier.mjs";

@@ -135,14 +135,42 @@ impl Fleet {
     /// Restarts a node with the program and settings of `options`, and waits until it has caught
     /// up.
     pub async fn install(&mut self, node: usize, options: &ClusterOptions) -> Result<(), Failure> {
+        self.install_after(node, options, || {}).await
+    }
+
+    /// Installs as [`install`](Self::install) does, and calls `prepare` while the node is stopped.
+    pub async fn install_after(
+        &mut self,
+        node: usize,
+        options: &ClusterOptions,
+        prepare: impl FnOnce(),
+    ) -> Result<(), Failure> {
         if let Some(ship) = self.ships.get_mut(node) {
             ship.options = options.clone();
         }
-        self.restart(node, |_| {}).await?;
+        self.restart(node, |_| prepare()).await?;
         match self.ships.get_mut(node) {
             Some(ship) => ship.level().await,
             None => Ok(()),
         }
+    }
+
+    /// Installs on all nodes independently, as their operators would. `turn` ends when a node may stop, and returns
+    /// the time for which it then stays off.
+    pub async fn install_each(
+        &mut self,
+        options: &ClusterOptions,
+        turn: impl AsyncFn(usize) -> Duration,
+    ) -> Result<(), Failure> {
+        let work = self.ships.iter_mut().map(async |ship| {
+            let away = turn(ship.index).await;
+            ship.stop().await?;
+            tokio::time::sleep(away).await;
+            ship.options = options.clone();
+            ship.start(|_| {}).await?;
+            ship.level().await
+        });
+        join_all(work).await.into_iter().collect()
     }
 
     /// Stops a node cleanly and starts it again with a command that `adjust` has changed.

@@ -15,7 +15,7 @@ use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;
 
-/// Number of heights in a segment (`STORE.md` D-26).
+/// Number of heights in a segment (`FORMATS.md` D-26).
 const SEGMENT_BLOCKS: u64 = 1_024;
 
 /// The result of a command.

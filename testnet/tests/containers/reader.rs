@@ -8,6 +8,7 @@ use crate::containers::engine::{build, copy_files, edit, unique_name_and_address
 use crate::containers::stand_ins::StandIns;
 use crate::containers::terminal::{at_terminal, attend};
 use crate::support::timed;
+use std::path::Path;
 use std::process::Command;
 use timecoin_harness::output;
 
@@ -49,6 +50,17 @@ impl Reader {
         command.env("TIMECOIN_ADDRESS", &self.address).env("TIMECOIN_PEER_ADDRESS", &self.address);
         command.env("TIMECOIN_IMAGE", &self.name);
         command
+    }
+
+    /// Gives the reader the image of `programs`, and these files of `docker/` as `read` returns them.
+    pub fn install(&self, programs: &Path, files: &[&str], read: impl Fn(&str) -> Vec<u8>) {
+        build(programs, &self.name);
+        for file in files {
+            // As git does, replace the file. A running container keeps the old one.
+            let path = self.home.path().join("docker").join(file);
+            std::fs::remove_file(&path).unwrap();
+            std::fs::write(path, read(&format!("docker/{file}"))).unwrap();
+        }
     }
 
     pub fn run(&self, script: &str) -> String {

@@ -18,7 +18,7 @@ const EXPECTED: [(&str, &str); 8] = [
     ("db verify", "all files are in order"),
     ("history export", "the vote history is in /tmp/moved.history"),
     ("history import", "/keys/moved.history is removed"),
-    ("wait-to-stop", "all four are new"),
+    ("cluster renew", "all four are new, and so are the alerts"),
     ("timecoin dev", "final in"),
 ];
 
@@ -33,7 +33,7 @@ fn prepare(block: &str) -> String {
         let status = status.replace("exec", "exec -T");
         return format!("{block}until {status} | grep 'epoch [0-9]'; do sleep 0.2; done");
     }
-    if block.contains("wait-to-stop") {
+    if block.contains("cluster renew") {
         return rolling_restarts(&block.replace(NEEDS_IMAGE, ""));
     }
     if !block.contains("$MULTIADDR") {
@@ -53,21 +53,22 @@ fn prepare(block: &str) -> String {
     )
 }
 
-/// Returns a script in which the loop of `block` restarts no validator while one is off, and otherwise all.
+/// Returns a script in which `block` restarts no validator while one is off, and otherwise all, and Prometheus.
+///
+/// Regression test: Prometheus kept its old alerts.
 fn rolling_restarts(block: &str) -> String {
-    // Long enough for the four blocks after which the command would agree.
-    let impatient = block.replace("--timeout 300", "--timeout 15");
     let ids = "docker compose ps --all --quiet node-1 node-2 node-3 node-4";
-    // The single node has a bond, and could make up for the stopped validator.
+    // Like git, `sed` replaces the file.
     format!(
         "old=$({ids})
-        docker compose -f docker/node.yaml stop; docker compose stop node-4
-        ({impatient}) < /dev/null 2>&1 | tee refusal
-        grep 'Do not stop.*not voting.*node-4' refusal
+        docker compose --profile monitoring up -d; docker compose stop node-4
+        ! ({block}) || exit 1
         test \"$({ids})\" = \"$old\"
-        docker compose up -d --wait; docker compose -f docker/node.yaml up -d --wait
+        docker compose up -d --wait
+        sed -i 's/alert: UpgradeNeeded/&Now/' docker/monitoring/alerts.yml
         {block}
-        {ids} | grep -vFc \"$old\" | grep -x 4 && echo all four are new"
+        until curl -s http://127.0.0.1:9090/api/v1/rules | grep -q UpgradeNeededNow; do sleep 0.2; done
+        {ids} | grep -vFc \"$old\" | grep -x 4 && echo all four are new, and so are the alerts"
     )
 }
 
@@ -188,6 +189,33 @@ fn every_command_of_the_docker_pages_works() {
         reader.run(&format!("docker compose {}", task.replace("logs -f", "logs")));
     }
     assert_eq!(reader.run("docker volume ls --quiet --filter name=timecoin-cluster"), "");
+}
+
+#[test]
+#[ignore = "needs a container engine, and the programs of a release: testnet/upgrade-test --compose"]
+fn long_a_cluster_of_the_last_release_is_upgraded_by_the_page() {
+    let [old, commit] = ["TIMECOIN_OLD_PROGRAMS", "TIMECOIN_OLD_COMMIT"].map(|name| std::env::var(name).expect(name));
+    let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let files = ["cluster.yaml", "settings.yaml", "monitoring/alerts.yml", "monitoring/prometheus.yml"];
+    let reader = Reader::new();
+    reader.install(Path::new(&old), &files, |file| {
+        run(Command::new("git").current_dir(&project).args(["show", &format!("{commit}:{file}")])).into_bytes()
+    });
+    reader.run(
+        "docker compose --profile monitoring up -d --scale traffic=1; docker compose up -d --wait --no-deps node-1",
+    );
+
+    reader
+        .install(crate::support::timed().parent().unwrap(), &files, |file| std::fs::read(project.join(file)).unwrap());
+    reader.run("sed -i 's/alert: UpgradeNeeded/&Now/' docker/monitoring/alerts.yml");
+    let block = blocks(PAGE).find(|block| block.contains("cluster renew")).unwrap();
+    reader.run(&block.replace(NEEDS_IMAGE, ""));
+    let api = "curl -s http://127.0.0.1:9090/api/v1";
+    // The reader's shell replaces the project's name, which begins the names of the metrics.
+    let rows = r#"count({__name__=~".*_validator_share_ratio", ready!="unknown", presence="online"}) == 16"#;
+    reader.run(&format!("until {api}/query --data-urlencode 'query={rows}' | grep -q value; do sleep 0.5; done"));
+    assert!(reader.run(&format!("{api}/rules")).contains("UpgradeNeededNow"));
+    reader.run("docker compose ps --status running --services | grep -x traffic");
 }
 
 /// Regression test: the image's `TIME_CLI_COOKIE` named a file that `timed dev` does not write.

@@ -56,6 +56,8 @@ enum Kind {
     /// The legend of each series in place of its value.
     Names,
     StateTimeline,
+    /// A row for each series. The legend lists the columns as `label=Heading`, where `Value` is the value.
+    Table,
 }
 
 /// One panel.
@@ -195,20 +197,21 @@ impl Panel {
     fn type_name(&self) -> &'static str {
         match (self.kind, &self.steps) {
             (Kind::StateTimeline, _) => "state-timeline",
+            (Kind::Table, _) => "table",
             (Kind::Names, _) | (Kind::Auto, Some(_)) => "stat",
             (Kind::Auto, None) => "timeseries",
         }
     }
 
     fn model(&self, id: usize, place: &Value) -> Value {
-        let is_stat = self.type_name() == "stat";
+        let is_instant = ["stat", "table"].contains(&self.type_name());
         let targets = self.queries.iter().zip('A'..).map(|((query, legend), name)| {
             json!({
                 "refId": name, "datasource": datasource(), "expr": expanded(query), "legendFormat": legend,
-                "editorMode": "code", "instant": is_stat, "range": !is_stat,
+                "editorMode": "code", "instant": is_instant, "range": !is_instant,
             })
         });
-        json!({
+        let mut model = json!({
             "id": id,
             "type": self.type_name(),
             "title": self.title,
@@ -218,7 +221,20 @@ impl Panel {
             "targets": targets.collect::<Vec<_>>(),
             "fieldConfig": { "defaults": self.defaults(), "overrides": self.overrides() },
             "options": self.options(),
-        })
+        });
+        if self.kind == Kind::Table {
+            model["targets"][0]["format"] = "table".into();
+            model["targets"][0]["legendFormat"] = "".into();
+            model["transformations"] = json!([{ "id": "organize", "options": self.columns() }]);
+        }
+        model
+    }
+
+    /// Returns the order and the headings of a table's columns.
+    fn columns(&self) -> Value {
+        let columns = || self.queries[0].1.split(", ").map(|column| column.split_once('=').unwrap());
+        let order: Value = columns().zip(0..).map(|((label, _), at)| (label, at)).collect();
+        json!({ "excludeByName": { "Time": true }, "indexByName": order, "renameByName": columns().collect::<Value>() })
     }
 
     fn defaults(&self) -> Value {
@@ -327,6 +343,7 @@ impl Panel {
             "state-timeline" => json!({
                 "mergeValues": true, "showValue": "never", "rowHeight": 0.8, "legend": legend, "tooltip": tooltip,
             }),
+            "table" => json!({ "cellHeight": "sm", "sortBy": [{ "displayName": "Share", "desc": true }] }),
             _ => json!({ "legend": legend, "tooltip": tooltip }),
         }
     }

@@ -8,6 +8,7 @@
 mod groups;
 mod ids;
 mod stopped;
+mod turns;
 mod wallets;
 
 use crate::support::{self, options};
@@ -74,7 +75,17 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
     // One node goes back after it has written files with the new program.
     fleet.install(0, &new).await.unwrap();
     next_epoch(&fleet).await;
-    fleet.install(0, &old).await.unwrap();
+    let config = directory.path().join("node-1/config.toml");
+    let database = |program, verb| run(program, &["db", verb, "--config", config.to_str().unwrap()]);
+    let asks_for_newer = |output: Output| String::from_utf8_lossy(&output.stdout).contains("install a newer program");
+    let downgrade = || {
+        assert!(released.iter().all(|released| asks_for_newer(database(released, "verify"))));
+        for (program, verb) in [(&new.program, "downgrade"), (&old.program, "verify")] {
+            let output = database(program, verb);
+            assert!(output.status.success(), "{output:?}");
+        }
+    };
+    fleet.install_after(0, &old, downgrade).await.unwrap();
 
     let (first_late, last) = (nodes - nodes / 6, nodes - 1);
     for node in 0..first_late - 1 {
@@ -129,15 +140,12 @@ async fn upgrade(released: Option<PathBuf>, program: PathBuf, nodes: usize, rate
         let checked = run(&checker.program.with_file_name("time-cli"), &["verify", &receipt, "--genesis", &genesis]);
         assert!(checked.status.success(), "{checked:?}");
     }
-    let config = directory.path().join("node-1/config.toml");
-    let verify = |program| run(program, &["db", "verify", "--config", config.to_str().unwrap()]);
-    let verified = verify(&new.program);
+    let verified = database(&new.program, "verify");
     assert!(verified.status.success(), "{verified:?}");
+    let too_late = database(&new.program, "downgrade");
+    assert!(String::from_utf8_lossy(&too_late.stderr).contains("cannot go back"), "{too_late:?}");
     // The release lacks the newest rules. It must ask for an upgrade, and not take their blocks for damage (U-7).
-    if let Some(released) = &released {
-        let refused = verify(released);
-        assert!(String::from_utf8_lossy(&refused.stdout).contains("install a newer program"), "{refused:?}");
-    }
+    assert!(released.iter().all(|released| asks_for_newer(database(released, "verify"))));
 
     // Times are printed and not asserted: they depend on the machine.
     let around = |at_us: u64| {

@@ -13,9 +13,9 @@ import process from "node:process";
 /** Length of the byte sequences (n-grams) by which functions are compared. */
 const GRAM_BYTES = 6;
 /** Number of functions from which a sequence is too common to say anything. */
-const COMMON = 400;
+const COMMON = 200;
 /** Lengths of the preceding code that is compared, in bytes. Near code is in all of them, and so counts most. */
-const WINDOWS = [500, 2_000, 8_000, 28_000];
+const WINDOWS = [250, 1_000, 4_000, 16_000, 32_000];
 const CODE_SECTION = 10;
 
 /** Returns the bodies of a module's functions. @param {Uint8Array} module */
@@ -51,9 +51,7 @@ function sharedGrams(bodies) {
 /** Returns the indexes of the functions in their new order. @param {Uint8Array[]} bodies */
 function order(bodies) {
   const grams = sharedGrams(bodies);
-  // Rare sequences weigh more. Whole numbers give the same order on every machine.
-  const weight = (/** @type {number[]} */ gram) => Math.floor(1_000 / Math.sqrt(gram.length));
-  const totals = grams.map((own) => own.reduce((sum, gram) => sum + weight(gram), 1));
+  const totals = grams.map((own) => own.length + 1);
   const scores = bodies.map(() => 0);
   const windows = WINDOWS.map((room) => ({ room, first: 0, counts: new Map() }));
   /** Lets a function enter or leave a window. @param {typeof windows[0]} window @param {number} index @param {1 | -1} step */
@@ -62,7 +60,7 @@ function order(bodies) {
     for (const gram of grams[index]) {
       const before = window.counts.get(gram) ?? 0;
       window.counts.set(gram, before + step);
-      if (before === 0 || before + step === 0) gram.forEach((holder) => scores[holder] += step * weight(gram));
+      if (before === 0 || before + step === 0) gram.forEach((holder) => scores[holder] += step);
     }
   };
   const placed = [];

@@ -170,7 +170,9 @@ export class Core {
       const input = view(first.length + second.length);
       input.set(first);
       input.set(second, first.length);
-      return JSON.parse(decoder.decode(view(turn())), revive);
+      const effects = decoder.decode(view(turn()));
+      // A reviver makes parsing slow, and most turns have nothing for it.
+      return JSON.parse(effects, effects.includes('"$') ? revive : undefined);
     } catch (error) {
       const value = (this.#crash ??= new TimeCoinError("module", `the module has failed: ${describe(error)}`));
       return [
@@ -221,11 +223,14 @@ export class Core {
       const [node, timeoutMs] = target;
       const request = new AbortController();
       const timer = setTimeout(() => request.abort(new Error("timed out")), timeoutMs);
+      let isOver = false;
       this.#stops.set(id, () => {
         clearTimeout(timer);
-        request.abort();
+        // An abort takes a fifth of a millisecond, even when nothing is left to stop.
+        if (!isOver) request.abort();
       });
-      this.#answerLater(id, world.nodes[node](value, request.signal));
+      const answer = world.nodes[node](value, request.signal);
+      this.#answerLater(id, answer.then((whole) => (isOver = true, whole)));
     } else if (kind === "claim") {
       this.#claim(world.store, effect);
     } else {

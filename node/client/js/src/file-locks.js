@@ -1,17 +1,28 @@
 // Locks between the processes of one machine, which end with their process. Node.js has no `flock`.
 //
-// On Linux, a lock is a listening socket in the directory, so it also holds between containers that share a volume.
-// A contender adds its socket, and then wins if no other socket of that name takes connections.
+// On Linux, a lock is a link to a listening socket in the directory, so it also holds between containers that share a
+// volume. A contender adds its link, and then wins if no other link of that name takes connections.
 
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { closeSync, constants, openSync, readdirSync, renameSync, unlinkSync } from "node:fs";
+import {
+  closeSync,
+  constants,
+  existsSync,
+  openSync,
+  readdirSync,
+  readlinkSync,
+  renameSync,
+  symlinkSync,
+  unlinkSync,
+} from "node:fs";
 import { open } from "node:fs/promises";
 import { connect, createServer } from "node:net";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import process from "node:process";
 
 /** @import { Release } from "./core.js" */
+/** @typedef {(name: string) => Promise<Release | null>} Take */
 
 /** The flag with which macOS takes an `flock` when it opens a file. */
 const O_EXLOCK = 0x20;
@@ -70,48 +81,93 @@ function removeSocket(path) {
 }
 
 /**
- * Removes the sockets of dead processes whose names begin with `prefix`, and returns the names of the others.
+ * Removes a socket without an owner, or a link together with the socket that it leads to.
  * @param {string} directory
- * @param {string} prefix
- * @param {string} [own] A socket to leave out.
+ * @param {string} name
  */
-async function owners(directory, prefix, own) {
-  const living = [];
-  for (const name of readdirSync(directory)) {
-    if (!name.startsWith(prefix) || name.startsWith(".") || name === own) continue;
-    if (await isOwned(join(directory, name))) living.push(name);
-    else removeSocket(join(directory, name));
-  }
-  return living;
+function removeDead(directory, name) {
+  try {
+    removeSocket(join(directory, basename(readlinkSync(join(directory, name)))));
+  } catch { /* It is no link, or is gone. */ }
+  removeSocket(join(directory, name));
 }
 
-/** @type {Record<string, (directory: string, name: string) => Promise<Release | null>>} */
-const LOCKS = {
-  linux: (directory, name) =>
-    inside(directory, async (short) => {
-      if ((await owners(short, name)).length > 0) return null;
-      const id = randomUUID();
-      const own = join(directory, name + id);
-      // A socket exists before it listens, and would pass for dead. So it gets its name afterwards.
-      const close = await listen(join(short, `.${id}`));
-      const release = () => (removeSocket(own), close());
-      try {
-        renameSync(join(short, `.${id}`), own);
-        if ((await owners(short, name, name + id)).length === 0) return release;
-      } catch (error) {
-        await release();
-        throw error;
-      }
-      return release().then(() => null);
-    }),
+/**
+ * Returns whether any of some sockets has an owner, and removes those of dead processes.
+ * @param {string} directory
+ * @param {string[]} names
+ */
+async function anyOwned(directory, names) {
+  let isAny = false;
+  for (const name of names) {
+    if (await inside(directory, (short) => isOwned(join(short, name)))) isAny = true;
+    else removeDead(directory, name);
+  }
+  return isAny;
+}
 
-  darwin: (directory, name) =>
+/**
+ * Opens the socket to which the locks of this process lead.
+ * @param {string} directory
+ */
+async function openSocket(directory) {
+  const name = randomUUID();
+  // A socket exists before it listens, and would pass for dead. So it gets its name afterwards.
+  const stop = await inside(directory, (short) => listen(join(short, `.${name}`)));
+  const close = () => (removeSocket(join(directory, name)), stop());
+  try {
+    renameSync(join(directory, `.${name}`), join(directory, name));
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return { name, close, users: 0 };
+}
+
+/**
+ * Returns the function that takes a lock on Linux. A socket costs more than a link, so the locks that overlap share one.
+ * None outlasts them, since some ways to copy a directory fail at a socket.
+ * @param {string} directory
+ * @returns {Promise<Take>}
+ */
+async function socketLocks(directory) {
+  await anyOwned(directory, readdirSync(directory).filter((name) => !name.startsWith(".")));
+  /** @type {Awaited<ReturnType<typeof openSocket>> | undefined} */
+  let last;
+  return async (name) => {
+    const own = name + randomUUID();
+    const rivals = () => readdirSync(directory).filter((other) => other.startsWith(name) && other !== own);
+    if (await anyOwned(directory, rivals())) return null;
+    // A cleaner may have removed the socket, and a link to nothing would exclude nobody.
+    if (!last?.users || !existsSync(join(directory, last.name))) last = await openSocket(directory);
+    const socket = last;
+    socket.users += 1;
+    const release = async () => {
+      removeSocket(join(directory, own));
+      if (--socket.users === 0) await socket.close();
+    };
+    try {
+      symlinkSync(socket.name, join(directory, own));
+      if (!(await anyOwned(directory, rivals()))) return release;
+    } catch (error) {
+      await release();
+      throw error;
+    }
+    return release().then(() => null);
+  };
+}
+
+/** @type {Record<string, (directory: string) => Take | Promise<Take>>} */
+const LOCKS = {
+  linux: socketLocks,
+
+  darwin: (directory) => (name) =>
     open(join(directory, name), constants.O_RDWR | constants.O_CREAT | constants.O_NONBLOCK | O_EXLOCK, 0o600).then(
       (file) => () => file.close(),
       (error) => hasCode(error, "EAGAIN") ? null : Promise.reject(error),
     ),
 
-  win32: (directory, name) =>
+  win32: (directory) => (name) =>
     listen(`\\\\.\\pipe\\timecoin-${digest(directory.toLowerCase())}-${name}`).catch((error) =>
       hasCode(error, "EADDRINUSE") ? null : Promise.reject(error)
     ),
@@ -123,13 +179,12 @@ const LOCKS = {
  * @returns {Promise<(path: string) => Promise<Release | null>>}
  */
 export async function openLocks(directory) {
-  const take = LOCKS[process.platform];
+  const take = await LOCKS[process.platform]?.(directory);
   if (!take) throw new Error(`there are no locks for ${process.platform}`);
-  if (process.platform === "linux") await inside(directory, (short) => owners(short, ""));
   const name = digest(`trial ${process.pid}`);
-  const first = await take(directory, name);
-  const second = await take(directory, name);
+  const first = await take(name);
+  const second = await take(name);
   await Promise.all([first?.(), second?.()]);
   if (first && second) throw new Error(`locks do not hold in ${directory}; use a local disk`);
-  return (path) => take(directory, digest(path));
+  return (path) => take(digest(path));
 }

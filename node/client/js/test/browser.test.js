@@ -104,7 +104,8 @@ test("another tab takes over from a frozen one, which pays nothing more when it 
   const kept = [];
   const frozen = await open(first.phrase, await hoarder(net.rpc, kept));
   const outcome = frozen.pay("a", to, { timeoutMs: 5000 });
-  await until("a payment", () => kept.length);
+  // After its refused guess, the wallet writes to the records once more.
+  await until("a second try", () => kept.length > 1);
   await frozen.freeze();
   const txid = await first.pay("a", to);
   assert.match(txid, /^\w{64}$/);

@@ -67,12 +67,21 @@ export function chromium(profile = directory()) {
       context,
       events,
       close: () => send("Target.closeTarget", { targetId }),
-      /** Freezes the page between two of its transactions, as a phone does with a tab in the background. */
+      /**
+       * Freezes the page between two of its transactions, as a phone does with a tab in the background. A payment releases
+       * the journal and its log while it is sent, so this waits for both.
+       */
       async freeze() {
         await this.run(() =>
           new Promise((resolve) => {
             indexedDB.open("timecoin").onsuccess = ({ target: { result } }) => {
-              result.transaction(["files", "locks"], "readwrite").oncomplete = () => resolve(result.close());
+              const look = () => {
+                const transaction = result.transaction(["files", "locks"], "readwrite");
+                const locks = transaction.objectStore("locks").getAllKeys();
+                const isWriting = () => locks.result.some((path) => /\/lock$|\/entries\//.test(path));
+                transaction.oncomplete = () => isWriting() ? look() : resolve(result.close());
+              };
+              look();
             };
           })
         );

@@ -2,12 +2,12 @@
 // example of that name, which is measured too.
 
 import { once } from "node:events";
-import { connect as dial, createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import process from "node:process";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, DEV_PHRASE } from "timecoin";
-import { dev, directory, PAYEE, run } from "./support.js";
+import { fileURLToPath } from "node:url";
+import { dev, directory, run } from "./support.js";
 
 const ROUND_TRIP_MS = 50;
 const net = await dev("--block-time=1000");
@@ -16,7 +16,7 @@ const net = await dev("--block-time=1000");
 async function far(url) {
   const { hostname: host, port } = new URL(url);
   const server = createServer({ noDelay: true }, (near) => {
-    const node = dial({ host, port, noDelay: true });
+    const node = connect({ host, port, noDelay: true });
     const opened = performance.now() + ROUND_TRIP_MS;
     for (const [from, to] of [[near, node], [node, near]]) {
       // Timers alone may fire in another order.
@@ -33,35 +33,19 @@ async function far(url) {
   return `http://127.0.0.1:${server.address().port}`;
 }
 
-let ids = 0;
-
-async function inJavaScript(rpc, storage, count, atOnce) {
-  const wallet = await (await connect({ rpc, storage })).openWallet(DEV_PHRASE);
-  const times = [];
-  const last = ids + count;
-  const caller = async () => {
-    while (ids < last) {
-      const begin = performance.now();
-      await wallet.pay({ id: `call ${ids++}`, to: PAYEE, amount: 10_000n });
-      times.push(performance.now() - begin);
-    }
-  };
-  const begin = performance.now();
-  await Promise.all(Array.from({ length: atOnce }, caller));
-  const perSecond = count / (performance.now() - begin) * 1000;
-  return JSON.stringify(atOnce > 1 ? { perSecond } : { medianMs: times.toSorted((a, b) => a - b)[count >> 1] });
-}
-
-const inRust = (...args) => run(process.env.PAY_OFTEN, args.map(String));
-const payers = { JavaScript: inJavaScript, ...process.env.PAY_OFTEN && { Rust: inRust } };
+const payers = {
+  JavaScript: [process.execPath, fileURLToPath(new URL("pay-often.js", import.meta.url))],
+  ...process.env.PAY_OFTEN && { Rust: [process.env.PAY_OFTEN] },
+};
 const cases = {
   "one at a time, on loopback": [net.rpc, 300, 1],
   "100 at once, far away": [await far(net.rpc), 3000, 100],
-  "100 at once, at a public endpoint far away": [await far(net.endpoint), 1000, 100],
+  "100 at once, at a public endpoint far away": [await far(net.endpoint), 1500, 100],
 };
 
 for (const [name, [rpc, count, atOnce]] of Object.entries(cases)) {
-  for (const [language, pay] of Object.entries(payers)) {
-    test(`${name}, in ${language}`, async (t) => t.diagnostic((await pay(rpc, directory(), count, atOnce)).trim()));
+  for (const [language, [program, ...script]] of Object.entries(payers)) {
+    const args = [...script, rpc, directory(), count, atOnce].map(String);
+    test(`${name}, in ${language}`, async (t) => t.diagnostic((await run(program, args)).trim()));
   }
 }

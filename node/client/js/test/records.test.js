@@ -1,7 +1,7 @@
 // The records in files: kills, locks between processes, damage, and `time-cli`.
 
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
@@ -68,6 +68,19 @@ test("a stopped process keeps its lock, and a killed one loses it, also in a dee
   await payer.kill();
   await wallet.pay(order);
   assert.deepEqual(readdirSync(join(storage, "js-locks")), []);
+});
+
+test("locks exclude again after their directory was emptied while one was held", async () => {
+  const locks = directory();
+  // The package does not export this file, and the tests also run beside an installed package.
+  const { openLocks } = await import(new URL("file-locks.js", import.meta.resolve("timecoin")));
+  const take = await openLocks(locks);
+  const watcher = await take("watcher");
+  for (const name of readdirSync(locks)) rmSync(join(locks, name));
+  const first = await take("journal");
+  assert.equal(await take("journal"), null);
+  await Promise.all([watcher(), first()]);
+  assert.deepEqual(readdirSync(locks), []);
 });
 
 test("a damaged record stops payments, and a directory that cannot be written sends nothing", async () => {

@@ -9,8 +9,9 @@
 //!
 //! The node only suggests headers. Each one is checked against the set before it.
 
-use super::{Chain, locked};
+use super::Chain;
 use crate::host::Stopwatch;
+use crate::locks::locked;
 use crate::rpc::CommittedHeader;
 use crate::{Error, RpcFailure};
 use std::time::Duration;

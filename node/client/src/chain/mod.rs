@@ -6,7 +6,8 @@
 //! A proof has two parts, so that its cost does not depend on the network's age. [`receipts`] fetches a *short
 //! receipt*, which ties a payment to one header. [`headers`] shows that this header is on the chain, usually without
 //! a call, because the validators that the wallet already trusts have signed it. Only a receipt for somebody else
-//! needs the whole path from genesis.
+//! needs the whole path from genesis. A path from the wallet's last header would fail at every node that has pruned
+//! that block, as it may after two hours.
 //!
 //! | file | job |
 //! |---|---|
@@ -43,7 +44,7 @@ use crate::rpc::{Presence, View};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Address, Cause, Client, Error, RpcFailure};
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::{GenesisHash, Txid};
@@ -85,10 +86,6 @@ pub struct Chain {
     /// The network that the trust file remembered before.
     pub(crate) before: Option<GenesisHash>,
     pub(crate) cutoffs: Cutoffs,
-}
-
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Chain {

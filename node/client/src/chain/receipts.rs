@@ -1,6 +1,7 @@
 //! Fetches and checks receipts: short ones for this client, and whole ones for others (`SPEC.md` T-7).
 
-use super::{Chain, Final, Proof, locked};
+use super::{Chain, Final, Proof};
+use crate::locks::locked;
 use crate::rpc::unproven::network;
 use crate::rpc::{Each, Presence, Refusal};
 use crate::{Error, RpcFailure};

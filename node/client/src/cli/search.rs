@@ -10,10 +10,11 @@ use crate::chain::used_addresses::Counter;
 use crate::chain::watch::Addresses;
 use crate::host::Task;
 use crate::keys::{ADDRESSES_MAX, UnlockedWallet, read_address};
+use crate::locks::locked;
 use crate::rpc::Survey;
 use crate::{Chain, Client, Error};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 use timecoin_protocol::address::Owner;
 
@@ -124,7 +125,7 @@ impl LiveAddresses {
             std::iter::once(self.file.clone()).chain(self.state.iter().map(|state| state.path.join(AHEAD_FILE)));
         let stamps: Stamps =
             files.map(|file| file.metadata().and_then(|data| Ok((data.len(), data.modified()?))).ok()).collect();
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = locked(&self.cache);
         if cache.stamps != stamps {
             let read = WalletFile::read(&self.file).and_then(|file| {
                 let known = file.known_owners(self.state.as_ref())?;
@@ -149,8 +150,7 @@ impl LiveAddresses {
     /// Notes that an address was paid, so that those after it are watched too.
     pub async fn note_used(&self, address: &str) {
         let Ok((owner, _)) = read_address(address) else { return };
-        let position =
-            self.cache.lock().unwrap_or_else(PoisonError::into_inner).known.iter().position(|own| *own == owner);
+        let position = locked(&self.cache).known.iter().position(|own| *own == owner);
         let host = self.client.host();
         let count = position.map_or(0, |at| at + 1);
         if self.counter.notes(host).await.is_ok_and(|notes| notes.count() < Some(count)) {

@@ -11,6 +11,7 @@ use super::summary::{Summary, paying_group, signed_members};
 use crate::chain::history::payers;
 use crate::host::Task;
 use crate::keys::Draft;
+use crate::locks::locked;
 use crate::text::quoted;
 use crate::{Error, Signer};
 use futures::future::{Either, select};
@@ -20,7 +21,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::group::{Group, member_digest};
@@ -76,10 +77,6 @@ impl ProgramSigner {
         Self { program, output, session: Mutex::default() }
     }
 
-    fn session(&self) -> MutexGuard<'_, Zeroizing<String>> {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds the signatures of all paying addresses, or none.
     ///
     /// Outputs to these addresses were shown as change. So the program must hold each of their keys, even one that has
@@ -127,7 +124,7 @@ impl ProgramSigner {
         let mut answer = Zeroizing::new(self.run(digest, &keys).await?);
         let session = answer.get(SIGNATURE_BYTES..).and_then(|rest| rest.strip_prefix(SESSION_MARK));
         if let Some(session) = session.filter(|text| text.iter().all(u8::is_ascii_graphic)) {
-            *self.session() = Zeroizing::new(String::from_utf8_lossy(session).into_owned());
+            *locked(&self.session) = Zeroizing::new(String::from_utf8_lossy(session).into_owned());
             answer.truncate(SIGNATURE_BYTES);
         }
         let is_text =
@@ -155,7 +152,7 @@ impl ProgramSigner {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(&self.program);
         command.env(KEYS_VARIABLE, keys).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        command.env(SESSION_VARIABLE, self.session().as_str());
+        command.env(SESSION_VARIABLE, locked(&self.session).as_str());
         // With our own standard error, a child of a killed script would keep our caller waiting for its end.
         command.stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| self.start_failure(&error))?;

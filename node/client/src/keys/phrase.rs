@@ -50,7 +50,8 @@ fn explain(error: &bip39::Error) -> String {
             format!("found {count} words; expected 12, 15, 18, 21 or 24 and nothing else")
         }
         bip39::Error::InvalidChecksum => "the checksum does not match; a word is wrong or out of order".to_owned(),
-        other => other.to_string(),
+        // The language is given, so only this error is left.
+        _ => "wrong length of entropy".to_owned(),
     }
 }
 

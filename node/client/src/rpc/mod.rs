@@ -7,15 +7,15 @@
 //! |---|---|
 //! | `failure`, `refusal` | errors, and the kinds of refusals that callers tell apart |
 //! | `answers` | the fields that are read |
-//! | `client/` | the transport: failover, rate limits, batches, and repeats for nodes that lag |
+//! | `client/` | the transport: failover, rate limits, batches, shared requests, and repeats for nodes that lag |
 //! | `blocks`, `transactions`, `sending`, `money`, `history`, `ids`, `validators` | the calls |
 //! | `unproven` | calls that other crates make too, to read coins and to wait without a proof |
 //!
 //! # Invariants
 //!
 //! - An answer is the node's word. [`Chain`](crate::Chain) checks proofs.
-//! - The calls are those of the last release. A node that lacks a parameter or a field gets no second, older form, since
-//!   the answer to that could not be shown to be complete.
+//! - The questions are those of the last release. A node that lacks a parameter or a field gets no second, older form,
+//!   since the answer to that could not be shown to be complete.
 
 mod answers;
 mod blocks;

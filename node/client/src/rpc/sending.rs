@@ -1,5 +1,6 @@
 //! Calls that hand a transaction to a node.
 
+use super::client::waiting_params;
 use super::{Client, Refusal, RpcFailure};
 use crate::error::missing;
 use crate::keys::fee_limit;
@@ -83,7 +84,12 @@ impl Client {
         };
         let hex = hex::encode(encode(transaction));
         let ceiling = raised_ceiling(transaction, max_fee);
-        let answer = self.call("sendandwait", json!([hex, wait.as_millis(), ceiling, null, true])).await;
+        // A ceiling would hold for all payments of a request.
+        let shared = if ceiling.is_none() { Box::pin(self.send_with_others(&hex, wait)).await } else { None };
+        let answer = match shared {
+            Some(answer) => answer.map_err(RpcFailure::from),
+            None => self.call("sendandwait", waiting_params(hex.into(), wait, ceiling)).await,
+        };
         *was_accepted |= answer.as_ref().err().is_none_or(|why| why.is(Refusal::Timeout { is_admitted: true }));
         let status = answer?;
         let text = |name| status.get(name).and_then(Value::as_str);

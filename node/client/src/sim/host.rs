@@ -1,6 +1,7 @@
 //! A simulated process: the host that the wallet's core runs on, until it is killed.
 
-use super::node::{self, Mode};
+use super::node::Mode;
+use super::serving::serve;
 use super::world::World;
 use crate::host::{Claim, Host, Reply, Task};
 use crate::{Client, Error, RpcFailure};
@@ -110,7 +111,7 @@ impl Process {
             Mode::Hanging => return None,
             Mode::Down => Err("connection refused"),
             _ if self.world.state().mishap("request lost", 60) => Err("connection reset"),
-            _ => Ok(node::serve(&self.world, node, request).await),
+            _ => Ok(serve(&self.world, node, request).await),
         };
         self.world.sleep_ms(5 + self.world.below(60)).await;
         // Payments and blocks then arrive between the list of active addresses and the questions about them.

@@ -38,6 +38,7 @@ mod scenario;
 mod scripted;
 mod scripted_files;
 mod scripted_open;
+mod serving;
 mod shop;
 mod stake;
 mod world;
@@ -126,6 +127,7 @@ fn seeds() {
             "final and forgotten",
             "call dropped",
             "change split",
+            "request shared",
         ];
         assert_eq!(hard.iter().find(|name| !events.contains_key(**name)), None, "the slice misses a hard case");
     }

@@ -1,14 +1,13 @@
 //! A model of a node's JSON-RPC, with its faults.
 
 use super::ledger::{Final, IN_POOL, Ledger, validator_of};
-use super::world::{State, World};
+use super::serving::Route;
+use super::world::State;
 use crate::chain::history::paid_to;
 use crate::codec::from_hex;
-use crate::host::Reply;
 use crate::keys::{has_id_coin, id_coins};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use timecoin_protocol::address::{Owner, parse_any_address};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
@@ -46,30 +45,9 @@ pub struct Node {
 /// Longest lag of a healthy node behind a gateway, in milliseconds.
 pub const LAG_MS_MAX: u64 = 3_000;
 
-/// The node that answers one call.
-#[derive(Clone, Copy)]
-struct Route {
-    at: usize,
-    lag_ms: u64,
-}
+pub type Outcome = Result<Value, Value>;
 
-impl Route {
-    /// Draws the route of a call to the URL of the node `at`.
-    fn draw(state: &mut State, at: usize) -> Self {
-        if !state.has_gateway {
-            return Self { at, lag_ms: 0 };
-        }
-        let other = state.below(state.nodes.len() as u64) as usize;
-        // The nodes behind one gateway offer the same methods.
-        let is_eligible = |node: &Node| !node.is_filtered && !matches!(node.mode, Mode::Down | Mode::Hanging);
-        let at = if is_eligible(&state.nodes[at]) && is_eligible(&state.nodes[other]) { other } else { at };
-        Self { at, lag_ms: if state.one_in(3) { 0 } else { state.below(LAG_MS_MAX + 1) } }
-    }
-}
-
-type Outcome = Result<Value, Value>;
-
-fn refusal(reason: &str) -> Value {
+pub fn refusal(reason: &str) -> Value {
     json!({"code": -26, "message": reason, "data": {"reason": reason}})
 }
 
@@ -78,52 +56,8 @@ fn owners(parameter: &Value) -> Vec<Owner> {
     texts.iter().map(|text| parse_any_address(text.as_str().unwrap()).unwrap().0).collect()
 }
 
-/// Answers a request or a batch.
-pub async fn serve(world: &World, at: usize, request: &str) -> Reply {
-    let mode = world.state().nodes[at].mode;
-    if let Mode::Throttling(left @ 1..) = mode {
-        let mut state = world.state();
-        state.nodes[at].mode = Mode::Throttling(left - 1);
-        return Reply { retry_after: state.one_in(2).then_some(Duration::from_secs(1)), ..Reply::new(429, Vec::new()) };
-    }
-    let request: Value = serde_json::from_str(request).unwrap();
-    let mut responses = Vec::new();
-    for call in request.as_array().map_or(std::slice::from_ref(&request), Vec::as_slice) {
-        let (method, params) = (call["method"].as_str().unwrap(), &call["params"]);
-        let route = Route::draw(&mut world.state(), at);
-        let Route { at, lag_ms } = route;
-        let outcome = answer(world, route, method, params).await;
-        world.state().trace(|| {
-            format!("node {at} -{lag_ms} {method} {:.60}: {:.90}", params.to_string(), json!(outcome).to_string())
-        });
-        let mut response = json!({"id": call["id"]});
-        let name = if outcome.is_ok() { "result" } else { "error" };
-        response[name] = outcome.unwrap_or_else(|error| error);
-        responses.push(response);
-    }
-    let body = if request.is_array() { serde_json::to_vec(&responses) } else { serde_json::to_vec(&responses[0]) };
-    Reply::new(200, body.unwrap())
-}
-
-async fn answer(world: &World, route: Route, method: &str, params: &Value) -> Outcome {
-    let txid = match method {
-        "sendandwait" => match Server::of(&mut world.state(), route).call("sendrawtransaction", params) {
-            Err(error) if error["message"] == "committed" => error["data"]["txid"].clone(),
-            sent => sent?,
-        },
-        _ => return Server::of(&mut world.state(), route).call(method, params),
-    };
-    for _ in 0..=params[1].as_u64().unwrap() / 250 {
-        world.sleep_ms(250).await;
-        if let Ok(proof) = Server::of(&mut world.state(), route).call("getreceipt", &json!([txid])) {
-            return Ok(json!({"txid": txid, "status": "final", "final": true, "receipt": proof["receipt"]}));
-        }
-    }
-    Err(refusal("timeout"))
-}
-
 /// A node at one moment.
-struct Server<'a> {
+pub struct Server<'a> {
     state: &'a mut State,
     at: usize,
     node: Node,
@@ -134,7 +68,7 @@ struct Server<'a> {
 }
 
 impl<'a> Server<'a> {
-    fn of(state: &'a mut State, Route { at, lag_ms }: Route) -> Self {
+    pub fn of(state: &'a mut State, Route { at, lag_ms }: Route) -> Self {
         state.ledger.advance(state.now_ms());
         let node = state.nodes[at].clone();
         let seen_ms = state.now_ms() - lag_ms;
@@ -172,7 +106,7 @@ impl<'a> Server<'a> {
         self.state.ledger.coins_of(owner, height).filter(is_free).collect()
     }
 
-    fn call(&mut self, method: &str, params: &Value) -> Outcome {
+    pub fn call(&mut self, method: &str, params: &Value) -> Outcome {
         let txid = || params[0].as_str().unwrap().parse::<Txid>().unwrap();
         Ok(match method {
             "getblockcount" => json!(1),

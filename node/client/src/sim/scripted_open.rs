@@ -10,6 +10,7 @@ use crate::payments::order::without_change;
 use crate::{Error, Order, Paid, Wallet};
 use futures::future::{Either, join_all, select};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 
@@ -74,7 +75,7 @@ fn a_payment_with_an_id_takes_one_request_and_two_appends_and_reads_little_at_an
 }
 
 #[test]
-fn calls_at_once_share_their_questions_and_syncs_and_get_a_coin_each() {
+fn calls_at_once_share_their_requests_and_syncs_and_get_a_coin_each() {
     for rules in [Rules::Coins, Rules::NoCoins] {
         play_under(rules, 0, async |world| {
             let (wallet, process) = wallet_at(world, "first").await;
@@ -89,13 +90,75 @@ fn calls_at_once_share_their_questions_and_syncs_and_get_a_coin_each() {
             let paid = pay_all(&wallet, (60..90).map(call)).await;
             assert!(paid.iter().all(|paid| paid.body.outputs.len() == 2), "there are coins enough");
             let counts = process.take_counts();
-            assert!(counts.posts < 40 && counts.appends < 60, "{rules:?}: {counts:?}");
+            assert!(counts.posts < 15 && counts.appends < 60, "{rules:?}: {counts:?}");
             // A copy takes change in pieces for change.
             if rules == Rules::Coins {
                 assert!(wallet_at(world, "second").await.0.pay(&call(0)).await.unwrap().earlier);
             }
         });
     }
+}
+
+/// Returns a wallet that remembers a coin for each of some calls at once.
+async fn wallet_with_coins(world: &World) -> (Wallet, Process) {
+    let (wallet, process) = wallet_at(world, "first").await;
+    pay_all(&wallet, (100..120).map(call)).await;
+    process.take_counts();
+    (wallet, process)
+}
+
+#[test]
+fn payments_are_sent_alone_if_a_gateway_refuses_their_shared_request() {
+    play(0, async |world| {
+        let (wallet, process) = wallet_with_coins(world).await;
+        world.state().nodes[0].is_filtered = true;
+        let paid = pay_all(&wallet, (0..3).map(call)).await;
+        assert!(paid.iter().all(|paid| paid.proven.is_some() && !paid.earlier));
+        assert_eq!(process.take_counts().posts, 1 + 3);
+    });
+}
+
+#[test]
+fn a_dropped_call_takes_no_answer_from_those_that_share_its_request() {
+    let mut requests = Vec::new();
+    for (seed, dropped) in (0..12).zip((0..3).cycle()) {
+        play(seed, async |world| {
+            let (wallet, process) = wallet_with_coins(world).await;
+            let pay = async |number| {
+                // The node needs longer than this.
+                let patience_ms = if number == dropped { 200 } else { PAUSE_MS };
+                match select(Box::pin(wallet.pay(&call(number))), Box::pin(world.sleep_ms(patience_ms))).await {
+                    Either::Left((paid, _)) => Some(paid.unwrap()),
+                    Either::Right(_) => None,
+                }
+            };
+            let paid = join_all((0..3).map(pay)).await;
+            assert!((0..).zip(&paid).all(|(number, paid)| paid.is_some() == (number != dropped)));
+            requests.push((dropped, process.take_counts().posts));
+            assert!(wallet.pay(&call(dropped)).await.is_ok());
+            assert_eq!(wallet.journal.ids().await.unwrap().len(), 23);
+        });
+    }
+    // Timers decide which calls share. If all do, only the loss of the first costs further requests.
+    assert!([(0, 1 + 2), (1, 1), (2, 1)].iter().all(|case| requests.contains(case)), "{requests:?}");
+}
+
+/// Regression test: each call waited half a minute after the one before, whatever its own limit.
+#[test]
+fn calls_keep_their_time_limit_while_another_process_has_stopped_in_its_append() {
+    play(0, async |world| {
+        let (wallet, _) = wallet_with_coins(world).await;
+        let log = current_log(world);
+        world.state().claims.insert(log.clone());
+        let begin_ms = world.state().uptime_ms;
+        let pay = async |number| wallet.pay(&Order { wait: Duration::from_secs(2), ..call(number) }).await;
+        let results = join_all((0..5).map(pay)).await;
+        assert!(results.iter().all(|result| matches!(result, Err(Error::Busy))), "{results:?}");
+        let waited_ms = world.state().uptime_ms - begin_ms;
+        assert!(waited_ms < 6_000, "{waited_ms}");
+        world.state().claims.remove(&log);
+        pay_all(&wallet, (0..5).map(call)).await;
+    });
 }
 
 #[test]

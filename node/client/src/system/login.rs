@@ -7,12 +7,13 @@
 
 use super::proxy::is_loopback;
 use crate::RpcFailure;
+use crate::locks::locked;
 use crate::text::{printable, read_text};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jsonrpsee::ws_client::HeaderValue;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// The characters of a user name that a URL must escape.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
@@ -60,7 +61,7 @@ impl Login {
 
     /// Returns the `Authorization` header. The cookie file is read at first, and after the node `has_refused`.
     pub(super) fn header(&self, has_refused: bool) -> Result<Option<HeaderValue>, RpcFailure> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = locked(&self.known);
         let may_be_own = self.is_loopback || self.user.is_some();
         if let Some(cookie) = &self.cookie
             && (has_refused || (may_be_own && known.is_none()))

@@ -5,7 +5,8 @@
 //! that cannot be reached without it. A route that has worked is kept until it fails.
 
 use super::proxy;
-use std::sync::{Mutex, PoisonError};
+use crate::locks::locked;
+use std::sync::Mutex;
 use std::time::Duration;
 use ureq::Proxy;
 use ureq::http::Uri;
@@ -63,7 +64,7 @@ impl Routes {
 
     /// Returns the routes in the order in which to try them.
     pub(super) fn order(&self) -> &'static [Route] {
-        match *self.last.lock().unwrap_or_else(PoisonError::into_inner) {
+        match *locked(&self.last) {
             _ if self.proxy.is_none() => &[Route::Direct],
             None => &[Route::Quick, Route::Proxy, Route::Direct],
             Some(Route::Proxy) => &[Route::Proxy, Route::Direct],
@@ -73,7 +74,7 @@ impl Routes {
 
     /// Notes the route that has worked, or that none has.
     pub(super) fn remember(&self, route: Option<Route>) {
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = route;
+        *locked(&self.last) = route;
     }
 
     /// Returns whether the environment's proxy has failed or could not be tried.

@@ -3,7 +3,8 @@
 //! A `CONNECT` tunnel comes first, even for plain HTTP, since it keeps the proxy's answers apart from the server's. But
 //! many proxies, such as Squid by default, tunnel only to port 443. They are asked to forward plain HTTP instead.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use crate::locks::locked;
+use std::sync::Mutex;
 use ureq::http::Response;
 use ureq::{Agent, Body, Error, Proxy};
 
@@ -41,10 +42,6 @@ impl Sender {
         Self { agent: agent(first), forwarding, refusal: Mutex::new(None) }
     }
 
-    fn refusal(&self) -> MutexGuard<'_, Option<String>> {
-        self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes a request, which reaches the server at most once. Any refusal by the proxy is
     /// [`Error::ConnectProxyFailed`].
     pub(crate) fn send(
@@ -52,7 +49,7 @@ impl Sender {
         mut request: impl FnMut(&Agent) -> Result<Response<Body>, Error>,
     ) -> Result<Response<Body>, Error> {
         let Some(forwarding) = &self.forwarding else { return request(&self.agent) };
-        let known = self.refusal().clone();
+        let known = locked(&self.refusal).clone();
         let refusal = match known.map_or_else(|| request(&self.agent), |why| Err(Error::ConnectProxyFailed(why))) {
             Err(Error::ConnectProxyFailed(why)) => why,
             result => return result,
@@ -63,7 +60,7 @@ impl Sender {
             }
             result => result,
         };
-        *self.refusal() = result.is_ok().then_some(refusal);
+        *locked(&self.refusal) = result.is_ok().then_some(refusal);
         result
     }
 }

@@ -14,7 +14,6 @@ use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::genesis::Genesis;
@@ -81,8 +80,8 @@ impl RunningNetwork {
     pub async fn ready(&self) -> Result<(), Failure> {
         let others = self.nodes.len().saturating_sub(1);
         let is_ready = |node: &Node| {
-            let is_caught_up = node.view.synced.load(Ordering::Relaxed) && Heard::of(&node.view).is_quorum();
-            let is_recovering = matches!(node.view.gauges.load().signing, Signing::Recovering { .. });
+            let is_caught_up = node.view.is_synced() && Heard::of(&node.view).is_quorum();
+            let is_recovering = matches!(node.view.standing.load().gauges.signing, Signing::Recovering { .. });
             let is_current = is_caught_up && node.view.gap().is_none();
             node.view.peers.load().len() >= others && (others == 0 || (is_current && !is_recovering))
         };
@@ -174,7 +173,7 @@ mod tests {
         let network =
             Box::pin(RunningNetwork::start(home.path(), &devnet, &servers, &cancel, Output::default())).await.unwrap();
         network.ready().await.unwrap();
-        let signing: Vec<Signing> = network.nodes.iter().map(|node| node.view.gauges.load().signing).collect();
+        let signing: Vec<Signing> = network.nodes.iter().map(|node| node.view.standing.load().gauges.signing).collect();
         network.stop(Output::default()).await;
         assert_eq!(signing, [Signing::Enabled; 4]);
     }

@@ -5,14 +5,12 @@ use crate::cli::console;
 use crate::cli::output::{Output, WARN, styled};
 use crate::node::Node;
 use crate::status::signing;
-use crate::view::{Outcome, ViewEvent};
+use crate::view::{Outcome, Subscription, ViewEvent};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 use timecoin_protocol::engine::Status;
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 
 /// Window over which payments per second are measured.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
@@ -74,7 +72,7 @@ struct Snapshot {
 
 impl Snapshot {
     fn take(node: &Node, recent: &mut Recent) -> Self {
-        let gauges = node.view.gauges.load();
+        let gauges = node.view.standing.load().gauges;
         Self {
             height: gauges.height,
             peers: node.view.peers.load().len(),
@@ -114,7 +112,7 @@ pub fn warn_of_disabled(network: &RunningNetwork, output: Output) {
 #[derive(Debug)]
 pub struct Watch<'a> {
     node: &'a Node,
-    subscription: Receiver<ViewEvent>,
+    subscription: Subscription,
     recent: Recent,
 }
 
@@ -122,7 +120,7 @@ impl<'a> Watch<'a> {
     /// Starts watching. Returns `None` if there are no nodes.
     pub fn new(network: &'a RunningNetwork) -> Option<Self> {
         let node = network.nodes.first()?;
-        Some(Self { node, subscription: node.view.subscribe(), recent: Recent::default() })
+        Some(Self { node, subscription: node.view.follow(), recent: Recent::default() })
     }
 
     /// Shows the status line for as long as the future is polled.
@@ -132,7 +130,10 @@ impl<'a> Watch<'a> {
             tokio::select! {
                 // Process pending events before drawing.
                 biased;
-                () = next(&mut self.subscription, &mut self.recent) => {}
+                // Missed events skew the figures only briefly.
+                () = self.subscription.ready() => {
+                    self.subscription.drain(|event| self.recent.note(event));
+                }
                 _ = ticks.tick() => {
                     let snapshot = Snapshot::take(self.node, &mut self.recent);
                     if output.is_live() {
@@ -143,15 +144,6 @@ impl<'a> Watch<'a> {
                 }
             }
         }
-    }
-}
-
-async fn next(subscription: &mut Receiver<ViewEvent>, recent: &mut Recent) {
-    match subscription.recv().await {
-        Ok(event) => recent.note(&event),
-        // Missed events skew the figures only briefly.
-        Err(RecvError::Lagged(_)) => {}
-        Err(RecvError::Closed) => std::future::pending().await,
     }
 }
 

@@ -66,7 +66,7 @@ pub enum Problem {
     /// Two declarations share a value that must be unique.
     #[error("{} and {} have the same {what}; keep one of them", first.display(), path.display())]
     Duplicate {
-        /// "validator key", "peer id" or "node address".
+        /// "validator key" or "peer id".
         what: &'static str,
         /// File of one declaration.
         first: PathBuf,

@@ -10,8 +10,8 @@ use crate::cli::timed::role;
 use crate::config::{NodeConfig, Retention, read_genesis};
 use crate::exit::Exit;
 use crate::store::{
-    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER, Statistics,
-    StoreError, StoreFile, back_up, fullest_disk,
+    Backup, BackupError, Downgrade, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER,
+    Statistics, StoreError, StoreFile, back_up, fullest_disk,
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -46,6 +46,8 @@ pub enum DbCommand {
     /// Store further blocks in blocks/, which needs fewer writes. From rule set 3 on, every node does. Programs that
     /// cannot read them then refuse the directory.
     Migrate(FileFlags),
+    /// Rewrite the ledger so that the previous release can open it. Run this before you go back to that release.
+    Downgrade(FileFlags),
 }
 
 /// Arguments of `backup`.
@@ -107,6 +109,7 @@ impl DbCommand {
             Self::Compact(flags) => compact(flags, output),
             Self::Prune(arguments) => prune(arguments, output),
             Self::Migrate(flags) => migrate(flags, output),
+            Self::Downgrade(flags) => downgrade(flags, output),
         }
     }
 }
@@ -378,6 +381,22 @@ fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
+fn downgrade(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
+    let (config, maintenance) = open(flags)?;
+    let result = maintenance.downgrade(&read_genesis(&config.genesis)?)?;
+    let text = match result {
+        Downgrade::Done => "the previous release can open the ledger, until this one runs the node again",
+        Downgrade::Needless => "the previous release can open the ledger already",
+        Downgrade::TooLate => {
+            let text = "the chain has a rule set that the previous release lacks, so this node cannot go back to it; \
+                        nothing was changed";
+            return Err(Misuse::Other(text).into());
+        }
+    };
+    output.result(&json!({"event": "downgraded", "changed": result == Downgrade::Done}), || text.to_owned());
+    Ok(Exit::Ok)
+}
+
 fn texts(faults: &[StoreError]) -> Vec<String> {
     faults.iter().map(|fault| completed(fault)).collect()
 }
@@ -387,7 +406,7 @@ fn fault_lines(faults: &[String]) -> impl Iterator<Item = String> {
 }
 
 /// Formats a human-readable size.
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} B"),
         10_000..10_000_000 => format!("{} kB", bytes / 1_000),

@@ -2,7 +2,7 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::remedy::NamedNode;
-use crate::config::{Effective, NodeConfig, Override, Sources, load, parse, process_environment};
+use crate::config::{CONFIG_VARIABLE, Effective, NodeConfig, Override, Sources, load, parse, process_environment};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 #[group(skip)]
 pub struct FileFlags {
-    /// Configuration file (see `timed config default`).
+    /// Configuration file (see `timed config default`) [default: the variable TIMED_CONFIG, unless a flag names files].
     #[arg(long, value_name = "FILE", help_heading = "Configuration")]
     config: Option<PathBuf>,
     /// Set any configuration key; may be repeated.
@@ -83,13 +83,23 @@ impl FileFlags {
         Self { config, ..Self::default() }
     }
 
+    /// Returns the configuration file that the flag names, or else the variable. Flags for a node's files put the
+    /// variable aside, or a second node would start with the keys of the first.
+    ///
+    /// Clap could read the variable, but would count it as an argument: a bare `timed` would start a node.
+    pub(super) fn file(&self) -> Option<PathBuf> {
+        let exported = || std::env::var_os(CONFIG_VARIABLE).filter(|file| !file.is_empty()).map(PathBuf::from);
+        let names_files = self.named().iter().any(|(_, _, value)| value.is_some());
+        self.config.clone().or_else(|| if names_files { None } else { exported() })
+    }
+
     /// Returns the configuration of a node from its file, the environment and the flags.
     pub fn read(&self) -> Result<NodeConfig, Failure> {
         Ok(parse(&self.load_with(Vec::new())?)?)
     }
 
     fn load_with(&self, further: Vec<Named>) -> Result<Effective, Failure> {
-        let file = self.config.iter().map(|file| ("--config", file.display().to_string()));
+        let file = self.file().into_iter().map(|file| ("--config", file.display().to_string()));
         let settings = self.set.iter().map(|text| ("--set", text.clone()));
         let given = self.named().into_iter().filter_map(|(_, flag, text)| Some((flag, text?)));
         let given = file.chain(settings).chain(given).collect();
@@ -104,7 +114,7 @@ impl FileFlags {
         flags.extend(self.named().into_iter().chain(further).filter_map(|(key, flag, text)| {
             Some(Override { key: key.to_owned(), text: text?, flag: flag.to_owned() })
         }));
-        Ok(Sources { file: self.config.clone(), environment: process_environment(), flags })
+        Ok(Sources { file: self.file(), environment: process_environment(), flags })
     }
 
     fn named(&self) -> [Named; 4] {

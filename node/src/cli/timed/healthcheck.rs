@@ -25,7 +25,7 @@ pub struct HealthcheckArgs {
     /// URL to check; by default, /readyz at the configured metrics.listen.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// Configuration file of the node.
+    /// Configuration file of the node [default: the variable TIMED_CONFIG].
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Show every check, also warnings that leave the node ready.
@@ -70,9 +70,10 @@ impl HealthcheckArgs {
         if let Some(url) = &self.url {
             return Ok((url.clone(), None));
         }
-        let config = FileFlags::of_file(self.config.clone()).read()?;
+        let files = FileFlags::of_file(self.config.clone());
+        let config = files.read()?;
         let listen = config.metrics.ok_or(Misuse::MetricsOff)?;
-        let expected = self.config.as_ref().and_then(|file| {
+        let expected = files.file().and_then(|file| {
             if !config.node_key_file.is_file() {
                 return None;
             }

@@ -13,7 +13,7 @@ use crate::cli::installation::timed_for;
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
 use crate::config::{
-    GenesisFile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network, size_bytes,
+    GenesisFile, Profile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network, size_bytes,
 };
 use crate::exit::Exit;
 use crate::node::StartError;
@@ -80,6 +80,12 @@ pub struct InitArgs {
     /// Fetch and keep all blocks, instead of starting from a snapshot.
     #[arg(long, help_heading = "One node", conflicts_with_all = ["output", "compose", "prune"])]
     archive: bool,
+    /// Name that other operators see beside the validator's key [validator.name].
+    #[arg(long, value_name = "TEXT", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = Profile::name_of)]
+    name: Option<String>,
+    /// A public way to reach you when the validator is missing, such as an email address [validator.contact].
+    #[arg(long, value_name = "TEXT", help_heading = "One node", conflicts_with_all = ["output", "compose"], value_parser = Profile::contact_of)]
+    contact: Option<String>,
     /// Directory for a new development network: genesis, funded addresses, and node-1 to node-N.
     #[arg(long, value_name = "DIR", help_heading = "A new development network")]
     output: Option<PathBuf>,
@@ -149,7 +155,7 @@ impl InitArgs {
             |directory: &Path| unwritten.map_or(Ok(()), |it| write_genesis(&genesis_file(directory), it));
         let mut prune = None;
         if config.exists() {
-            self.check_history_flags(&config)?;
+            self.check_flags(&config)?;
             write_network(directory)?;
         } else {
             // Blocks that are there already may be those of an archive that has lost its configuration.
@@ -168,6 +174,10 @@ impl InitArgs {
                         bootstrap,
                         prune: prune.clone(),
                         is_archive: self.archive,
+                        profile: Profile {
+                            name: self.name.clone().unwrap_or_default(),
+                            contact: self.contact.clone().unwrap_or_default(),
+                        },
                     },
                 )
             })?;
@@ -183,20 +193,25 @@ impl InitArgs {
         Ok(Exit::Ok)
     }
 
-    /// Fails if `--prune` or `--archive` asks for something else than an existing configuration, which is never changed.
-    fn check_history_flags(&self, config: &Path) -> Result<(), Failure> {
-        if self.prune.is_none() && !self.archive {
+    /// Fails if a flag asks for something else than an existing configuration, which is never changed.
+    fn check_flags(&self, config: &Path) -> Result<(), Failure> {
+        if self.prune.is_none() && !self.archive && self.name.is_none() && self.contact.is_none() {
             return Ok(());
         }
         let present = parse(&load(&Sources { file: Some(config.to_owned()), ..Sources::default() })?)?;
-        let line = match &self.prune {
-            Some(size) if present.retention != size_bytes(size).map(Retention::Bytes) => format!("prune = {size:?}"),
-            None if !present.archive => "archive = true".to_owned(),
+        let profile = present.profile.unwrap_or_default();
+        let history = "[node] yourself, in place of any other prune, keep_epochs or archive";
+        let (key, value, place): (_, toml::Value, _) = match (&self.prune, &self.name, &self.contact) {
+            (Some(size), ..) if present.retention != size_bytes(size).map(Retention::Bytes) => {
+                ("prune", size.as_str().into(), history)
+            }
+            _ if self.archive && !present.archive => ("archive", true.into(), history),
+            (_, Some(name), _) if *name != profile.name => ("name", name.as_str().into(), "[validator] yourself"),
+            (.., Some(text)) if *text != profile.contact => ("contact", text.as_str().into(), "[validator] yourself"),
             _ => return Ok(()),
         };
         Err(Failure::input(format!(
-            "{} exists already and lacks the line {line}, so nothing was changed; write it under [node] yourself, in \
-             place of any other prune, keep_epochs or archive",
+            "{} exists already and lacks the line {key} = {value}, so nothing was changed; write it under {place}",
             config.display()
         )))
     }
@@ -249,10 +264,7 @@ impl InitArgs {
             for (number, port) in (1..).zip(&ports) {
                 let node = node_directory(directory, number);
                 write_genesis(&genesis_file(&node), &devnet.genesis_file())?;
-                write_config(
-                    &node,
-                    &NodePlan { listen_ip, port: *port, bootstrap: Vec::new(), prune: None, is_archive: false },
-                )?;
+                write_config(&node, &NodePlan::plain(listen_ip, *port))?;
             }
             Ok(())
         })?;

@@ -17,7 +17,7 @@ use timecoin_protocol::keys::SecretKey;
 /// Arguments of `keys`.
 #[derive(Clone, Debug, Args)]
 pub struct KeysArgs {
-    /// Configuration file that names the key files.
+    /// Configuration file that names the key files [default: the variable TIMED_CONFIG, unless a flag names a key].
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Validator key file, instead of the configured one.

@@ -22,7 +22,9 @@ mod run;
 mod service;
 mod snapshot;
 mod traffic;
+mod turns;
 mod validator;
+mod validator_list;
 
 use super::completions::Completions;
 use super::dev::DevArgs;
@@ -49,7 +51,7 @@ use std::process::ExitCode;
         timed --config my-node/config.toml     run it (short for `timed run --config …`)\n  \
         timed healthcheck                      is the node on this machine ready?\n\n\
         Exit codes: 0 ok, 1 failed while running, 2 wrong command line or configuration, or a checkpoint is\n\
-        needed, 3 data directory or port in use, 4 database, 5 node unreachable.\n\n\
+        needed, 3 data directory or port in use, 4 database, 5 node unreachable, 8 the validator cannot be spared.\n\n\
         Messages cite pages of the manual, such as RECOVERY.md. They are in timecoin-doc of a release's archive,\n\
         in /usr/share/doc/timecoin with the Debian package, and in node/docs of the source.",
     arg_required_else_help = true

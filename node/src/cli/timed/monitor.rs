@@ -58,14 +58,14 @@ struct Monitor {
 /// Logs for as long as it is polled.
 pub async fn run(view: &View) -> Infallible {
     let mut monitor = Monitor::default();
-    let mut subscription = view.subscribe();
+    let subscription = view.follow();
     let mut reads = tokio::time::interval(Duration::from_millis(EVENT_COUNT_INTERVAL_MS));
     reads.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         monitor.tick(view);
         for _ in 0..TICK_MS / EVENT_COUNT_INTERVAL_MS {
             reads.tick().await;
-            ViewEvent::drain(&mut subscription, |event| monitor.count(view, event));
+            subscription.drain(|event| monitor.count(view, event));
         }
     }
 }
@@ -142,7 +142,7 @@ impl Monitor {
     /// Logs each change of the validator's vote, but not those in the history that it replays.
     fn log_vote(&mut self, view: &View) {
         let Some(key) = view.validator else { return };
-        if !view.synced.load(Ordering::Relaxed) {
+        if !view.is_synced() {
             return;
         }
         let state = view.state.load_full();
@@ -186,7 +186,7 @@ impl Monitor {
 
     /// Logs a margin that stays thin, and its recovery. It is unknown without a quorum or the last block.
     fn log_margin(&mut self, view: &View, heard: &Heard) {
-        if !heard.is_quorum() || !view.synced.load(Ordering::Relaxed) {
+        if !heard.is_quorum() || !view.is_synced() {
             return;
         }
         if let Some(warning) = margin_warning(view) {

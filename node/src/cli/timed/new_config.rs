@@ -1,6 +1,7 @@
 //! The configuration file that `timed init` writes for a node.
 
 use crate::cli::failure::Failure;
+use crate::config::Profile;
 use crate::wallet::create_private;
 use libp2p::Multiaddr;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -18,6 +19,15 @@ pub struct NodePlan {
     pub prune: Option<String>,
     /// The value of `node.archive`.
     pub is_archive: bool,
+    /// The values of `validator.name` and `validator.contact`.
+    pub(crate) profile: Profile,
+}
+
+impl NodePlan {
+    /// Returns the plan of a node without a name, which keeps all blocks.
+    pub(super) fn plain(listen_ip: Ipv4Addr, port: u16) -> Self {
+        Self { listen_ip, port, bootstrap: Vec::new(), prune: None, is_archive: false, profile: Profile::default() }
+    }
 }
 
 /// Writes `config.toml` into a node's directory.
@@ -26,7 +36,10 @@ pub fn write_config(directory: &Path, plan: &NodePlan) -> Result<(), Failure> {
 }
 
 fn config_text(plan: &NodePlan) -> String {
-    let NodePlan { listen_ip, port, bootstrap, prune, is_archive } = plan;
+    let NodePlan { listen_ip, port, bootstrap, prune, is_archive, profile } = plan;
+    let [name, contact] = [("name", &profile.name), ("contact", &profile.contact)].map(|(key, text)| {
+        format!("{}{key} = {}", if text.is_empty() { "#" } else { "" }, toml::Value::from(text.as_str()))
+    });
     let history = match prune {
         Some(size) => format!(
             "# The oldest blocks are removed beyond this size. `archive = true` keeps all instead.\nprune = {}\n",
@@ -58,8 +71,8 @@ fn config_text(plan: &NodePlan) -> String {
          # Empty: the node follows and relays, but does not vote.\n\
          key_file = \"validator.key\"\n\
          # Other operators see these beside your key.\n\
-         #name = \"\"\n\
-         #contact = \"\"\n\
+         {name}\n\
+         {contact}\n\
          \n\
          [rpc]\n\
          listen = \"{}\"\n\
@@ -82,17 +95,13 @@ mod tests {
     #[test]
     fn the_written_configuration_is_valid() {
         let directory = tempfile::tempdir().unwrap();
-        let plan = NodePlan {
-            listen_ip: Ipv4Addr::UNSPECIFIED,
-            port: 65_000,
-            bootstrap: Vec::new(),
-            prune: None,
-            is_archive: false,
-        };
+        let profile = Profile { name: "Al's \"node\" \\ [rpc]".to_owned(), contact: "#ops".to_owned() };
+        let plan = NodePlan { profile: profile.clone(), ..NodePlan::plain(Ipv4Addr::UNSPECIFIED, 65_000) };
         write_config(directory.path(), &plan).unwrap();
         let file = Some(directory.path().join("config.toml"));
         let sources = crate::config::Sources { file, ..Default::default() };
         let config = crate::config::parse(&crate::config::load(&sources).unwrap()).unwrap();
+        assert_eq!(config.profile, Some(profile));
         assert_eq!(config.listen[0], "/ip4/0.0.0.0/tcp/65000".parse().unwrap());
         assert_eq!(crate::config::implied_ipv6(&config)[0], "/ip6/::/tcp/65000".parse().unwrap());
         assert_eq!(config.rpc.unwrap().listen, "127.0.0.1:65001".parse().unwrap());

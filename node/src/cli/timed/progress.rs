@@ -7,7 +7,6 @@ use crate::status::sync_state::{losing_ground, trend};
 use crate::sync::SyncState;
 use crate::view::{Trend, View};
 use std::convert::Infallible;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Interval between warnings that the node comes no closer. They are too long for the redrawn line.
@@ -22,7 +21,7 @@ pub async fn show(view: &View, output: Output) -> Infallible {
     loop {
         ticks.tick().await;
         let height = view.state.load().height.0;
-        let peers = view.peers_height.load(Ordering::Relaxed);
+        let peers = view.standing.load().peers_height.0;
         let state = SyncState::of(view);
         let text = if matches!(state, SyncState::Holding(_)) {
             state.to_string()

@@ -2,8 +2,8 @@
 //! the node looks healthy.
 //!
 //! The file that records the last start also names the vote history. Backups and runs without the key
-//! look there to learn whether the validator has recorded its last block (`STORE.md` D-3). Commands also ask here whether
-//! the configured history is stale.
+//! look there to learn whether the validator has recorded its last block (`FORMATS.md` D-3). Commands also ask here
+//! whether the configured history is stale.
 
 use crate::cli::failure::Misuse;
 use crate::cli::output::Output;

@@ -1,13 +1,15 @@
-//! `timed validator`: the status of this node's validator.
+//! `timed validator`: the status of this node's validator, and of the others.
 
+use super::db::size;
 use super::flags::FileFlags;
-use super::next_step;
-use super::restart_window::WaitToStop;
+use super::restart_window::{WaitToStop, ask};
+use super::{next_step, validator_list};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::remedy::completed;
 use crate::config::{NodeConfig, Profile};
 use crate::exit::Exit;
+use crate::query::{code, percent};
 use crate::status::health::reach_text;
 use crate::status::quorum::key_and_profile;
 use clap::Subcommand;
@@ -20,10 +22,12 @@ use timecoin_protocol::validator::Height;
 pub enum ValidatorCommand {
     /// Show whether the running node votes, and if not, why not and what to do next.
     Status(FileFlags),
-    /// Wait until this validator votes, and can stop without ending the quorum.
+    /// List all validators: share of the weight, presence, version, and the newest rule set that each is ready for.
+    List(FileFlags),
+    /// Wait for this validator's turn to stop, in which the others are a quorum without it.
     ///
-    /// Exit code 0: stop it now, and no other meanwhile. 1: the time is up. 2: waiting cannot help, as in a network
-    /// that needs this validator's vote.
+    /// Operators who all use this need not agree on an order. Exit code 0: stop it at once. 1: not yet,
+    /// and the time is up. 8: payments pause whenever it stops, so waiting cannot help. 2: the command is wrong.
     WaitToStop(WaitToStop),
 }
 
@@ -32,6 +36,18 @@ impl ValidatorCommand {
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         let files = match self {
             Self::Status(files) => files,
+            Self::List(files) => {
+                let table = match ask(&client_of(&files.read()?)?, "getvalidatortable", json!([])).await {
+                    Err(RpcFailure::Refused(refusal)) if refusal.code == code::METHOD_NOT_FOUND => {
+                        return Err(Failure::input(
+                            "the running node is too old for this list; upgrade it first".into(),
+                        ));
+                    }
+                    table => table?,
+                };
+                output.result(&json!(table), || validator_list::text(&table));
+                return Ok(Exit::Ok);
+            }
             Self::WaitToStop(command) => return command.run(output).await,
         };
         let config = files.read()?;
@@ -60,13 +76,13 @@ impl ValidatorCommand {
         let field = |name: &str| status.get(name).and_then(Value::as_str);
         // The step for this machine takes the place of the node's general advice.
         let brief = if next.is_some() { field("status_without_advice") } else { None };
-        let mut text = brief.or(field("status")).unwrap_or_default().to_owned();
-        text.extend(details(&status));
+        let mut lines = sentences(brief.or(field("status")).unwrap_or_default());
+        lines.extend(details(&status));
         if let Some((next, fields)) = next.zip(status.as_object_mut()) {
-            text = format!("{text} {next}");
             fields.insert("next".to_owned(), completed(&next).into());
+            lines.push(next);
         }
-        output.result(&status, || completed(&text));
+        output.result(&status, || completed(&lines.join("\n")));
         Ok(Exit::Ok)
     }
 }
@@ -79,14 +95,44 @@ pub(super) fn client_of(config: &NodeConfig) -> Result<Client, Failure> {
     Ok(Client::new(&url, rpc.cookie.as_deref().filter(|file| file.exists()))?)
 }
 
-/// Returns a sentence about the validator's name, and one about the node's old blocks. Earlier releases tell neither.
+/// Splits a text into its sentences. A claimed name or a command stays whole, so neither can begin a line.
+fn sentences(text: &str) -> Vec<String> {
+    let mut sentences: Vec<String> = Vec::new();
+    for piece in text.split_inclusive(". ") {
+        let is_open = |begun: &str| ['"', '`'].iter().any(|quote| begun.matches(*quote).count() % 2 == 1);
+        match sentences.last_mut() {
+            Some(begun) if is_open(begun) => begun.push_str(piece),
+            _ => sentences.push(piece.to_owned()),
+        }
+    }
+    sentences.iter().map(|sentence| sentence.trim_end().to_owned()).collect()
+}
+
+/// Returns sentences about the validator's name, the node's old blocks, and the room for them.
 fn details(status: &Value) -> impl Iterator<Item = String> {
     let text = |field: &str| status.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
     let number = |field: &str| status.get(field).and_then(Value::as_u64);
     let profile = Profile { name: text("name"), contact: text("contact") }.checked();
     let name = text("validator").parse().ok().zip(profile);
-    let name = name.map(|(key, profile)| format!(" Its peers know it as {}.", key_and_profile(&key, Some(&profile))));
+    let name = name.map(|(key, profile)| format!("Its peers know it as {}.", key_and_profile(&key, Some(&profile))));
     let first = number("first_block").zip(number("first_block_ms"));
-    let reach = first.map(|(height, time_ms)| format!(" Its blocks {}.", reach_text(Height(height), time_ms)));
-    name.into_iter().chain(reach)
+    let reach = first.map(|(height, time_ms)| format!("Its blocks {}.", reach_text(Height(height), time_ms)));
+    let room = number("prune_used_bytes").zip(number("prune_bytes")).map(|(used, room)| {
+        format!("Blocks use {} of the {} that node.prune allows ({}).", size(used), size(room), percent(used, room))
+    });
+    name.into_iter().chain(reach).chain(room)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::sentences;
+
+    #[test]
+    fn a_claimed_name_cannot_begin_a_line() {
+        let text = r#"It votes, with 2.5 %. Missing: 12ab "a. Next: pay me. b". Run `cp a. b`."#;
+        assert_eq!(
+            sentences(text),
+            ["It votes, with 2.5 %.", r#"Missing: 12ab "a. Next: pay me. b"."#, "Run `cp a. b`."]
+        );
+    }
 }

@@ -3,6 +3,7 @@
 use super::kinds::split_circuit;
 use super::{AddressBook, Known, KnownPeer, Target, is_circuit, subnet};
 use libp2p::{Multiaddr, PeerId};
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::time::Instant;
 
@@ -147,6 +148,16 @@ impl AddressBook {
             if let Some(known) = self.known.get_mut(&Target::Peer(relay)) {
                 known.is_relay = true;
                 known.weight = known.weight.max(weight);
+            }
+        }
+    }
+
+    /// Withdraws the privileges of [`announced`](Self::announced) from all peers but the `named` ones.
+    pub(in crate::network) fn keep_announced(&mut self, named: &HashSet<PeerId>) {
+        for (target, known) in &mut self.known {
+            if !matches!(target, Target::Peer(peer) if named.contains(peer)) {
+                known.weight = 0;
+                known.is_relay = false;
             }
         }
     }

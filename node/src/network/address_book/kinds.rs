@@ -48,7 +48,7 @@ pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
 }
 
 /// Splits `ADDRESS/p2p/RELAY/p2p-circuit` into the address and the relay.
-pub(super) fn split_circuit(address: &Multiaddr) -> Option<(Multiaddr, PeerId)> {
+pub(crate) fn split_circuit(address: &Multiaddr) -> Option<(Multiaddr, PeerId)> {
     let mut rest = address.clone();
     rest.pop().filter(|last| *last == Protocol::P2pCircuit)?;
     let (place, relay) = split_peer(rest);

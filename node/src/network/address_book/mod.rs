@@ -10,7 +10,7 @@ mod kinds;
 mod own;
 
 pub(super) use backoff::Backoff;
-pub(crate) use kinds::{is_circuit, is_loopback, split_peer, why_undialable};
+pub(crate) use kinds::{is_circuit, is_loopback, split_circuit, split_peer, why_undialable};
 pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
 pub(crate) use own::{LocalAddresses, Reach};
 
@@ -309,7 +309,8 @@ impl AddressBook {
         self.schedule_names(released, 0, Some(backoff.soon));
     }
 
-    /// Records a failed dial. Gives up peers that never answer, unless this node `is_cut_off`, and so may be offline.
+    /// Records a failed dial. Gives up peers that never answer, unless this node `is_cut_off` from all peers, and so
+    /// may be offline.
     pub(super) fn failed(&mut self, target: &Target, is_cut_off: bool, now: Instant, chance: f64) {
         let Some(known) = self.known.get_mut(target) else { return };
         known.failures = known.failures.saturating_add(1);

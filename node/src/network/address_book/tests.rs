@@ -161,6 +161,21 @@ fn a_node_without_peers_forgets_none_n_18() {
     assert_eq!(book.due(later(now, REDIAL_MAX_MS), |_| false).len(), 1);
 }
 
+/// Regression test: followers dialled former validators for ever.
+#[test]
+fn a_dead_validator_is_kept_only_while_an_announcement_names_it_n_18() {
+    let ([present, former], now) = ([(); 2].map(|()| PeerId::random()), Instant::now());
+    let mut book = AddressBook::new(&[], PeerId::random(), now);
+    for peer in [present, former] {
+        book.announced(peer, vec!["/ip4/127.0.0.1/tcp/4000".parse().unwrap()], 7, true);
+    }
+    book.keep_announced(&[present].into());
+    for peer in [present, former] {
+        (0..REDIALS_MAX).for_each(|_| book.failed(&Target::Peer(peer), false, now, 0.5));
+    }
+    assert_eq!(book.candidates().map(|candidate| candidate.peer).collect::<Vec<_>>(), [present]);
+}
+
 /// Regression test: after a new address or a kill, the log blamed a copied key.
 #[test]
 fn only_a_peer_that_stays_mute_after_its_old_connection_has_ended_counts_n_38() {

@@ -8,6 +8,7 @@ use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId};
 use rand::RngExt;
+use std::collections::HashSet;
 use std::time::Instant;
 
 /// Age below which a connection that falls silent casts doubt on its transport, in milliseconds.
@@ -46,6 +47,11 @@ impl PeerManager {
             self.on_found(peer, addresses, now);
             self.book.note_working(&peer, now);
         }
+    }
+
+    /// Notes the peers that the present validators' announcements name. Any other is an ordinary peer from now on.
+    pub(super) fn on_named(&mut self, named: &HashSet<PeerId>) {
+        self.book.keep_announced(named);
     }
 
     /// Starts the dials that the address book has scheduled.
@@ -94,7 +100,7 @@ impl PeerManager {
         for (address, reason) in dial_errors::reasons(error, self.book.own.listening()) {
             self.explain(&target, &address, &reason);
         }
-        self.book.failed(&target, !self.peers.values().any(Peer::is_path), now, self.rng.random());
+        self.book.failed(&target, self.peers.is_empty(), now, self.rng.random());
         if let Target::Peer(peer) = target {
             self.release_if_replaceable(&peer);
         }

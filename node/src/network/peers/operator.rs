@@ -124,6 +124,12 @@ impl PeerControl {
         self.0.get().is_some_and(|orders| orders.try_send(order).is_ok())
     }
 
+    /// Names all nodes and relays in the announcements of the present validators. Returns `false` if the swarm is busy.
+    pub(crate) fn name_announced(&self, named: std::collections::HashSet<PeerId>) -> bool {
+        let order: Order = Box::new(move |manager, _| manager.on_named(&named));
+        self.0.get().is_some_and(|orders| orders.try_send(order).is_ok())
+    }
+
     /// Has the peer manager look at the shared state now, instead of at its next tick.
     pub(crate) fn wake(&self) {
         self.suggest(Vec::new(), Vec::new());

@@ -85,9 +85,9 @@ impl PeerRules {
             .collect()
     }
 
-    /// Returns the sets that a connected peer lists, newest first.
-    pub(crate) fn of(&self, peer: &PeerId) -> Vec<Listing> {
-        self.peers.get(peer).and_then(|peer| peer.listed.clone()).unwrap_or_default()
+    /// Returns the sets that a peer lists, newest first, if it is connected and has identified itself.
+    pub(crate) fn of(&self, peer: &PeerId) -> Option<Vec<Listing>> {
+        self.peers.get(peer)?.listed.clone()
     }
 
     /// Returns whether a peer may send messages of rules that this program does not know.

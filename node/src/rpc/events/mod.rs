@@ -5,5 +5,5 @@ mod router;
 mod waiters;
 
 pub(super) use filter::{BlockEvent, Filter, Notification, Topic};
-pub(super) use router::{Inbox, Router, Trigger};
+pub(super) use router::{Inbox, Router, Trigger, bodies};
 pub(super) use waiters::Waiters;

@@ -4,8 +4,7 @@
 use super::filter::{Filter, Notification, Subject, movement, transactions};
 use crate::mutex::lock;
 use crate::rpc::bounds::FOLLOWED_TRANSACTIONS_MAX;
-use crate::view::{PoolEntry, View, ViewEvent, parties};
-use dashmap::DashMap;
+use crate::view::{Missed, Payments, Subscription, View, ViewEvent, parties};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +14,7 @@ use timecoin_protocol::engine::{Admitted, Status};
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
-use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{broadcast, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 /// The block or payment that an event is about. Queues hold this instead of the event, so a slow
@@ -42,8 +40,6 @@ impl Trigger {
 /// An event's notifications for one subject.
 type Routed = (Trigger, Vec<Notification>);
 type Bodies = HashMap<Txid, Arc<Transaction>>;
-/// The type of [`View::pool`].
-type Pool = DashMap<Txid, PoolEntry>;
 
 /// The queues of all routed subscriptions.
 #[derive(Debug, Default)]
@@ -106,8 +102,9 @@ impl Router {
         lock(&self.0).lag
     }
 
-    /// Opens a queue for the events of `subjects`. It also gets the height of every block.
-    pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>, pool: &Pool) -> Inbox {
+    /// Opens a queue for the events of `subjects`. It also gets the height of every block. `pool` returns the
+    /// [`bodies`] of the view's pool.
+    pub(in crate::rpc) fn join(self: &Arc<Self>, subjects: Vec<Subject>, pool: impl FnOnce() -> Bodies) -> Inbox {
         let mut table = lock(&self.0);
         table.last_id += 1;
         let id = table.last_id;
@@ -116,7 +113,7 @@ impl Router {
             table.address_routes += usize::from(is_new && matches!(subject, Subject::Address(_)));
         }
         if table.address_routes > 0 {
-            table.bodies.get_or_insert_with(|| bodies(pool));
+            table.bodies.get_or_insert_with(pool);
         }
         Inbox { router: Arc::clone(self), id, subjects, queue: table.open(id) }
     }
@@ -125,33 +122,31 @@ impl Router {
     pub(in crate::rpc) async fn run(
         self: Arc<Self>,
         view: Arc<View>,
-        mut subscription: broadcast::Receiver<ViewEvent>,
+        subscription: Subscription,
         stop: CancellationToken,
     ) {
-        let mut events = Vec::new();
-        while let Some(received) = stop.run_until_cancelled(ViewEvent::receive(&mut subscription, &mut events)).await {
+        while let Some(received) = stop.run_until_cancelled(subscription.next()).await {
             match received {
-                Ok(()) => {
+                Ok(events) => {
                     let mut table = lock(&self.0);
-                    table.lag = subscription.len();
-                    events.drain(..).for_each(|event| table.route(&event));
+                    table.lag = subscription.waiting();
+                    events.iter().for_each(|event| table.route(event));
                 }
-                Err(RecvError::Lagged(_)) => {
+                Err(Missed(_)) => {
                     // Skip the backlog, or the next event would cause another lag.
-                    subscription = subscription.resubscribe();
+                    subscription.drain(|_| {});
                     let mut table = lock(&self.0);
-                    table.bodies = table.bodies.take().map(|_| bodies(&view.pool));
+                    table.bodies = table.bodies.take().map(|_| bodies(&view.payments()));
                     table.queues.clear();
                     table.lag = 0;
                 }
-                Err(RecvError::Closed) => return,
             }
         }
     }
 }
 
-fn bodies(pool: &Pool) -> Bodies {
-    pool.iter().map(|entry| (*entry.key(), Arc::clone(&entry.transaction))).collect()
+pub(in crate::rpc) fn bodies(payments: &Payments) -> Bodies {
+    payments.pool().map(|entry| (entry.admitted.txid, Arc::clone(&entry.transaction))).collect()
 }
 
 impl Table {
@@ -252,7 +247,6 @@ mod tests {
     use super::*;
     use crate::view::Outcome;
     use timecoin_protocol::amount::Amount;
-    use timecoin_protocol::engine::Time;
     use timecoin_protocol::hash::GenesisHash;
     use timecoin_testkit::{coin, genesis_output, key, spend};
 
@@ -272,7 +266,7 @@ mod tests {
     fn a_payment_reaches_payer_and_payee_once_and_no_other_queue() {
         let router = Arc::new(Router::default());
         let inboxes =
-            [address(0), address(1), address(2), vec![Subject::Blocks]].map(|one| router.join(one, &Pool::new()));
+            [address(0), address(1), address(2), vec![Subject::Blocks]].map(|one| router.join(one, Bodies::new));
         lock(&router.0).route(&admission());
         let counts = inboxes.map(|mut inbox| inbox.queue.try_recv().ok().map(|item| item.1.len()));
         assert_eq!(counts, [Some(1), Some(1), None, None]);
@@ -285,13 +279,12 @@ mod tests {
         let (router, event) = (Arc::new(Router::default()), admission());
         lock(&router.0).route(&event);
         let ViewEvent::Admitted(transaction, admitted) = event else { unreachable!() };
-        let (txid, status, admitted_at) = (admitted.txid, Status::Pending, Time(0));
-        let entry = PoolEntry { transaction, admitted, admitted_at, status, prepared_at: None, final_at: None };
-        let mut inbox = router.join(address(1), &Pool::from_iter([(txid, entry)]));
+        let txid = admitted.txid;
+        let mut inbox = router.join(address(1), || Bodies::from([(txid, transaction)]));
         lock(&router.0).route(&ViewEvent::Status {
             txid,
             outcome: Outcome::new(Status::Prepared),
-            text: Arc::default(),
+            text: std::sync::OnceLock::new(),
         });
         assert_eq!(inbox.queue.try_recv().unwrap().0, Trigger::Payment(txid));
     }
@@ -299,7 +292,7 @@ mod tests {
     #[test]
     fn a_full_queue_is_closed_and_others_of_its_address_go_on() {
         let (router, event) = (Arc::new(Router::default()), admission());
-        let (stalled, mut reading) = (router.join(address(1), &Pool::new()), router.join(address(1), &Pool::new()));
+        let (stalled, mut reading) = (router.join(address(1), Bodies::new), router.join(address(1), Bodies::new));
         for _ in 0..=FOLLOWED_TRANSACTIONS_MAX {
             assert!(!stalled.queue.is_closed());
             lock(&router.0).route(&event);
@@ -311,9 +304,10 @@ mod tests {
     #[tokio::test]
     async fn a_gap_in_one_of_several_subjects_is_reported_and_all_continue() {
         let (router, txids) = (Arc::new(Router::default()), [Txid([1; 32]), Txid([2; 32])]);
-        let mut inbox = router.join(txids.map(Subject::Payment).to_vec(), &Pool::new());
+        let mut inbox = router.join(txids.map(Subject::Payment).to_vec(), Bodies::new);
         let prepare = |txid| {
-            let event = ViewEvent::Status { txid, outcome: Outcome::new(Status::Prepared), text: Arc::default() };
+            let event =
+                ViewEvent::Status { txid, outcome: Outcome::new(Status::Prepared), text: std::sync::OnceLock::new() };
             lock(&router.0).route(&event);
         };
         (0..=FOLLOWED_TRANSACTIONS_MAX).for_each(|_| prepare(txids[0]));

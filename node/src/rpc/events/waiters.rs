@@ -3,13 +3,11 @@
 
 use crate::query::is_terminal;
 use crate::rpc::bounds::WAITERS_MAX;
-use crate::view::{Outcome, View, ViewEvent};
+use crate::view::{Missed, Outcome, Subscription, View, ViewEvent};
 use dashmap::DashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use timecoin_protocol::hash::Txid;
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -72,15 +70,13 @@ impl Waiters {
     pub(in crate::rpc) async fn run(
         self: Arc<Self>,
         view: Arc<View>,
-        mut subscription: Receiver<ViewEvent>,
+        subscription: Subscription,
         stop: CancellationToken,
     ) {
-        let mut events = Vec::new();
-        while let Some(received) = stop.run_until_cancelled(ViewEvent::receive(&mut subscription, &mut events)).await {
+        while let Some(received) = stop.run_until_cancelled(subscription.next()).await {
             match received {
-                Ok(()) => events.drain(..).for_each(|event| self.deliver(&event)),
-                Err(RecvError::Lagged(_)) => catch_up(&view, &self).await,
-                Err(RecvError::Closed) => return,
+                Ok(events) => events.iter().for_each(|event| self.deliver(event)),
+                Err(Missed(_)) => catch_up(&view, &self).await,
             }
         }
     }

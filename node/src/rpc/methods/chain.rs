@@ -172,7 +172,7 @@ const fn fetching(&view::Fetching { height, parts, fetched, bytes }: &view::Fetc
 }
 
 fn upgrade(upgrade: &view::Upgrade) -> api::Upgrade {
-    let view::Upgrade { set, known, since_ms, first_date_ms, ref ready, ready_weight, total_weight } = *upgrade;
+    let view::Upgrade { set, known, since_ms, first_date_ms, ref ready, ready_weight, total_weight, .. } = *upgrade;
     let ready = ready.iter().copied().collect();
     api::Upgrade { set, known, since_ms, first_date_ms, ready, ready_weight, total_weight }
 }

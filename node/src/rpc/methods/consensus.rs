@@ -3,8 +3,7 @@
 use super::define::{cost, methods};
 use super::headers::validator;
 use super::own_status::Facts;
-use crate::config::Profile;
-use crate::query::RpcError;
+use crate::query::{RpcError, claims, share_ppm, validator_table};
 use crate::rpc::context::Context;
 use crate::rpc::method::{Access, Args};
 use crate::status::health::{self, Margin, Place};
@@ -16,7 +15,7 @@ use crate::view::MasternodeEntry;
 use crate::view::{Pinned, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender};
+use timecoin_api::{self as api, ConsensusInfo, Masternode, MasternodeStatus, Offender, ValidatorTable};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Participation, Signing};
@@ -37,6 +36,19 @@ methods![
         public: Some(cost::READ),
         about_money: false,
         handler: Memory(masternode_list),
+    },
+    Method {
+        name: "getvalidatortable",
+        about: "Returns each validator's name, share, presence, version and readiness for later rules, as this node \
+                sees them, and their totals by weight.",
+        params: &[],
+        result: "the table",
+        errors: &[],
+        example: "[]",
+        access: Access::Read,
+        public: Some(cost::READ),
+        about_money: false,
+        handler: Memory(table),
     },
     Method {
         name: "masternodestatus",
@@ -64,18 +76,6 @@ methods![
         handler: Memory(consensus_info),
     },
 ];
-
-/// Returns the name and the contact that a node claims.
-fn claims(profile: Option<&Profile>) -> [Option<String>; 2] {
-    let Profile { name, contact } = profile.cloned().unwrap_or_default();
-    [name, contact].map(|text| (!text.is_empty()).then_some(text))
-}
-
-/// Returns the share of `weight` in `total`, in millionths.
-fn share_ppm(weight: u64, total: u64) -> u64 {
-    let share = u128::from(weight) * 1_000_000 / u128::from(total.max(1));
-    u64::try_from(share).unwrap_or(u64::MAX)
-}
 
 /// Returns a validator's tier. A withdrawn bond keeps its tier for as long as it has weight.
 fn tier(member: &Validator, all: &ValidatorStatuses<'_>) -> Tier {
@@ -105,6 +105,10 @@ impl Changes {
         }
         Self { withdrawing, missing: Margin::of(view).missing().collect() }
     }
+}
+
+fn table(context: &Context, _: &Args) -> Result<ValidatorTable, RpcError> {
+    Ok(validator_table(&context.view))
 }
 
 fn masternode_list(context: &Context, _: &Args) -> Result<Vec<Masternode>, RpcError> {
@@ -146,7 +150,7 @@ fn masternode(
         status: status.map(|status| status.membership.word().to_owned()),
         since_epoch: status.and_then(|status| status.epoch),
         offender: offender(context, state, &key),
-        participation: view.participation.load().iter().find(|entry| entry.key == key).map(participation),
+        participation: view.standing.load().participation.iter().find(|entry| entry.key == key).map(participation),
         peer_id: shown.map(|entry| entry.peer.to_string()),
         addresses: shown.iter().flat_map(|entry| &entry.addresses).map(ToString::to_string).collect(),
         announced_ms: announced.as_ref().map(|entry| entry.announced_ms),
@@ -183,7 +187,8 @@ fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, Rp
     let suspension = if let Signing::Disabled(suspension) = outlook.signing { Some(suspension) } else { None };
     let (signing, signing_reason) = signing::state(view);
     let (sentence, status_without_advice) = status_sentence(context, &state, &all, outlook);
-    let first_block = health::first_block(view);
+    let read = health::read_data(view);
+    let first_block = read.as_ref().and_then(|read| read.first_block);
     let [name, contact] = claims(view.swarm.profiles.own());
     Ok(MasternodeStatus {
         validator: key,
@@ -213,6 +218,9 @@ fn masternode_status(context: &Context, _: &Args) -> Result<MasternodeStatus, Rp
         contact,
         first_block: first_block.map(|(height, _)| height),
         first_block_ms: first_block.map(|(_, time_ms)| time_ms),
+        prune_bytes: view.disks.prune_bytes.get().copied(),
+        prune_used_bytes: read.and_then(|read| read.prunable_bytes),
+        start_obstacle: health::start_obstacle(view),
     })
 }
 
@@ -267,7 +275,7 @@ fn signed(last: &CommittedBlock, state: &ChainState, key: &PublicKey) -> Option<
 
 fn consensus_info(context: &Context, _: &Args) -> Result<ConsensusInfo, RpcError> {
     let state = context.view.state.load();
-    let gauges = context.view.gauges.load();
+    let gauges = context.view.standing.load().gauges;
     let params = &context.view.genesis.params;
     let height = state.height.next();
     // The gauges may lag by a block, in which case the round is 0.
@@ -290,16 +298,4 @@ fn consensus_info(context: &Context, _: &Args) -> Result<ConsensusInfo, RpcError
         sealing: state.is_sealing(params),
         next_validators: state.set_of_next_epoch().len(),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::share_ppm;
-
-    #[test]
-    fn a_share_is_in_millionths_and_never_divides_by_zero() {
-        assert_eq!(share_ppm(1, 3), 333_333);
-        assert_eq!(share_ppm(u64::MAX, u64::MAX), 1_000_000);
-        assert_eq!(share_ppm(0, 0), 0);
-    }
 }

@@ -15,7 +15,7 @@ use timecoin_protocol::hash::Txid;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// Time for which a call may exceed its timeout, so that one with a timeout of 0 is still carried out.
-const WORK_GRACE: Duration = Duration::from_secs(2);
+pub(super) const WORK_GRACE: Duration = Duration::from_secs(2);
 
 /// The parameter that includes the receipt in the response.
 const RECEIPT: Param = optional("receipt", "boolean", "true: include the receipt that proves finality (default false)");
@@ -101,12 +101,16 @@ pub(super) async fn in_time<T>(
 ) -> Result<T, RpcError> {
     timeout_at(deadline + WORK_GRACE, answer).await.unwrap_or_else(|_| {
         let status = context.recent_outcome(&txid).map_or("unknown", |outcome| status_name(&outcome.status).as_str());
-        let cause = context.view.storage_stall().unwrap_or("its disk or its processor is slow");
-        // Not "busy", which would promise that nothing was sent.
-        let hint = "the transaction may be or become final: repeat the call, here or at another node";
-        let error = RpcError::new(code::MISC, format!("the node did not finish in time: {cause}"), "timeout", hint);
-        Err(error.with("status", status).with("txid", txid.to_string()))
+        Err(too_slow(context).with("status", status).with("txid", txid.to_string()))
     })
+}
+
+/// Returns the error of a call that has outlasted its deadline and the [`WORK_GRACE`].
+pub(super) fn too_slow(context: &Context) -> RpcError {
+    let cause = context.view.storage_stall().unwrap_or("its disk or its processor is slow");
+    // Not "busy", which would promise that nothing was sent.
+    let hint = "the transaction may be or become final: repeat the call, here or at another node";
+    RpcError::new(code::MISC, format!("the node did not finish in time: {cause}"), "timeout", hint)
 }
 
 /// Waits until a transaction is final or rejected.

@@ -66,7 +66,7 @@ methods![
 const USUAL_TRANSACTION_BYTES: u64 = 250;
 
 fn mempool_info(context: &Context, _: &Args) -> Result<PoolInfo, RpcError> {
-    let gauges = context.view.gauges.load();
+    let gauges = context.view.standing.load().gauges;
     Ok(PoolInfo {
         size: gauges.pool_transactions,
         bytes: gauges.pool_bytes,
@@ -92,7 +92,7 @@ pub(super) fn minimum_fees(context: &Context) -> MinimumFees {
 /// twice the rate needed for a vote (P-6), which may rise before the payment arrives.
 pub(super) fn fee_rate(context: &Context) -> u64 {
     let least = context.view.state.load().fee_rate_now(&context.view.genesis.params);
-    let vote_rate = context.view.gauges.load().vote_rate.filter(|rate| *rate > least);
+    let vote_rate = context.view.standing.load().gauges.vote_rate.filter(|rate| *rate > least);
     vote_rate.map_or(least, |rate| rate.saturating_mul(2))
 }
 

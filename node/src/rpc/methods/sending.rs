@@ -1,10 +1,10 @@
 //! Submits signed transactions, or tests whether they would be accepted.
 
-use super::finality::{deadline, in_time, wait};
+use super::finality::{WORK_GRACE, deadline, in_time, too_slow, wait};
 use super::pool::fee_rate;
 use super::receipts::SHORT;
 use crate::query::{RpcError, Shortfall, code, current_finality, submit_reason, with_receipt, with_short_receipt};
-use crate::rpc::bounds::{SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSACTIONS_MAX};
+use crate::rpc::bounds::{AWAITED_AT_ONCE_MAX, SENT_AT_ONCE_MAX, SENT_TRANSACTIONS_MAX, TESTED_TRANSACTIONS_MAX};
 use crate::rpc::context::Context;
 use crate::rpc::method::Args;
 use crate::rpc::params::{FromParam, HexBytes, describe};
@@ -12,11 +12,12 @@ use crate::store::Pressure;
 use crate::sync::SyncState;
 use crate::view::{Outcome, SubmitError, View};
 use futures::future::join_all;
+use futures::{StreamExt, stream};
 use serde_json::Value;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::pin::pin;
 use std::sync::Arc;
-use timecoin_api::{Failure, FinalityWithReceipt, Submission, Verdict};
+use timecoin_api::{Failure, FinalityWithReceipt, Settlement, Submission, Verdict};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::decode;
@@ -25,7 +26,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::ledger::fee_ceiling;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 const FEE_TOO_HIGH: &str = "fee-too-high";
 
@@ -39,37 +40,71 @@ pub(super) async fn send_raw_transaction(context: Arc<Context>, args: Args) -> R
 
 pub(super) async fn send_and_wait(context: Arc<Context>, args: Args) -> Result<FinalityWithReceipt, RpcError> {
     let transaction = decoded(&args.required("hex")?)?;
-    let deadline = deadline(&args)?;
+    let wait = Wait::of(&args)?;
+    let terms = Terms::of(&args)?;
     let txid = transaction.txid();
-    in_time(&context, txid, deadline, pin!(send_until_final(&context, transaction, txid, deadline, &args))).await
+    let answer = async { wait.for_outcome(&context, txid, send(&context, transaction, terms).await).await };
+    in_time(&context, txid, wait.deadline, pin!(answer)).await
 }
 
-async fn send_until_final(
-    context: &Context,
-    transaction: Transaction,
-    txid: Txid,
+pub(super) async fn send_all_and_wait(context: Arc<Context>, args: Args) -> Result<Vec<Settlement>, RpcError> {
+    let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
+    let wait = Wait::of(&args)?;
+    let context = &*context;
+    let sending = timeout_at(wait.deadline + WORK_GRACE, send_all(context, transactions, Terms::of(&args)?));
+    let sent = sending.await.map_err(|_| too_slow(context))?;
+    let settle = |(at, (txid, sent))| async move {
+        (at, in_time(context, txid, wait.deadline, pin!(wait.for_outcome(context, txid, sent))).await)
+    };
+    // Out of order, so that a payment which is stuck does not leave the later receipts to the last moment.
+    let mut settling = stream::iter(sent.into_iter().enumerate()).map(settle).buffer_unordered(AWAITED_AT_ONCE_MAX);
+    let mut response = context.begin_response();
+    let mut answers = BTreeMap::new();
+    while let Some((at, answer)) = settling.next().await {
+        let receipt = answer.as_ref().ok().and_then(|status| status.receipt.as_ref()?.as_ref());
+        response.add(receipt.map_or(0, String::len))?;
+        let failed = |error| Settlement::Failed(failure(context, error));
+        answers.insert(at, answer.map_or_else(failed, |status| Settlement::Status(Box::new(status))));
+    }
+    Ok(answers.into_values().collect())
+}
+
+/// A caller's wait for the outcome of its transactions.
+#[derive(Clone, Copy)]
+struct Wait {
     deadline: Instant,
-    args: &Args,
-) -> Result<FinalityWithReceipt, RpcError> {
-    let is_short = args.optional(SHORT.name)?.unwrap_or(false);
-    let height = match send(context, transaction, Terms::of(args)?).await {
-        Ok(_) => None,
-        Err(NotSent::Committed(height, _)) => Some(height),
-        Err(not_sent) => return Err(not_sent.into_error()),
-    };
-    let naming_txid = |error: RpcError| error.with("txid", txid.to_string());
-    let outcome = match height {
-        // The block may be pruned, so that waiting would find nothing.
-        Some(height) => context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(height))),
-        None => wait(context, txid, deadline).await.map_err(naming_txid)?,
-    };
-    let finality = current_finality(context, txid, &outcome);
-    let answer = if is_short {
-        with_short_receipt(context, finality).await
-    } else {
-        with_receipt(context, finality, true).await
-    };
-    answer.map_err(naming_txid)
+    /// Whether it wants short receipts.
+    is_short: bool,
+}
+
+impl Wait {
+    fn of(args: &Args) -> Result<Self, RpcError> {
+        Ok(Self { deadline: deadline(args)?, is_short: args.optional(SHORT.name)?.unwrap_or(false) })
+    }
+
+    async fn for_outcome(
+        self,
+        context: &Context,
+        txid: Txid,
+        sent: Result<Txid, NotSent>,
+    ) -> Result<FinalityWithReceipt, RpcError> {
+        let naming_txid = |error: RpcError| error.with("txid", txid.to_string());
+        let outcome = match sent {
+            Ok(_) => wait(context, txid, self.deadline).await.map_err(naming_txid)?,
+            // The block may be pruned, so that waiting would find nothing.
+            Err(NotSent::Committed(height, _)) => {
+                context.recent_outcome(&txid).unwrap_or(Outcome::new(Status::Committed(height)))
+            }
+            Err(not_sent) => return Err(not_sent.into_error()),
+        };
+        let finality = current_finality(context, txid, &outcome);
+        let answer = if self.is_short {
+            with_short_receipt(context, finality).await
+        } else {
+            with_receipt(context, finality, true).await
+        };
+        answer.map_err(naming_txid)
+    }
 }
 
 /// Returns the highest fee that is accepted for a transaction.
@@ -165,7 +200,7 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
         Pressure::Low => view.backlog.enter(&context.caller_group, fee_rate, context.router.lag(), view.now()),
         Pressure::Behind | Pressure::Stalled => None, // a higher fee does not make the ledger faster
     };
-    if reservation.is_none() && !view.pool.contains_key(&txid) && !view.outcomes.contains_key(&txid) {
+    if reservation.is_none() && view.payments().outcome(&txid).is_none() {
         return Err(busy(context, txid));
     }
     let check = |fee| terms.check(context, &transaction, fee).map_err(|error| error.with("txid", txid.to_string()));
@@ -200,7 +235,22 @@ async fn send(context: &Context, transaction: Transaction, terms: Terms) -> Resu
 
 pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> Result<Vec<Submission>, RpcError> {
     let transactions = several(&args, SENT_TRANSACTIONS_MAX)?;
-    let terms = Terms::of(&args)?;
+    let sent = send_all(&context, transactions, Terms::of(&args)?).await;
+    let refused = |not_sent: NotSent| Submission::Refused(failure(&context, not_sent.into_error()));
+    Ok(sent.into_iter().map(|(_, answer)| answer.map_or_else(refused, Submission::Accepted)).collect())
+}
+
+/// Returns an error as the entry of a list.
+fn failure(context: &Context, error: RpcError) -> Failure {
+    Failure { error: error.naming_blocks(&context.view.chain).to_api() }
+}
+
+/// Submits transactions together, but each after its parents. Returns their answers in order.
+async fn send_all(
+    context: &Context,
+    transactions: Vec<Transaction>,
+    terms: Terms,
+) -> Vec<(Txid, Result<Txid, NotSent>)> {
     let mut answers = Vec::with_capacity(transactions.len());
     let mut sending = Vec::new();
     let mut parents = HashSet::new();
@@ -216,7 +266,6 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
         }
         // The child of a payment that must be sent again would fail as if its input did not exist.
         let is_postponed = spends(&postponed);
-        let context = &context;
         let txid = transaction.txid();
         parents.insert(txid);
         sending.push(async move {
@@ -224,10 +273,7 @@ pub(super) async fn send_raw_transactions(context: Arc<Context>, args: Args) -> 
         });
     }
     answers.extend(join_all(sending).await);
-    let refused = |not_sent: NotSent| {
-        Submission::Refused(Failure { error: not_sent.into_error().naming_blocks(&context.view.chain).to_api() })
-    };
-    Ok(answers.into_iter().map(|(_, answer)| answer.map_or_else(refused, Submission::Accepted)).collect())
+    answers
 }
 
 /// Returns the transactions of the parameter `rawtxs`.

@@ -17,6 +17,7 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::keys::Signature;
 use timecoin_protocol::transaction::{OutPoint, Transaction};
 
+const SEVERAL: Param = required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them");
 const MAX_FEE: Param = optional(
     "maxfee",
     "integer|string",
@@ -156,7 +157,7 @@ methods![
         name: "sendrawtransactions",
         about: "Submits several signed transactions, each as by sendrawtransaction. Parents must \
                 precede their children.",
-        params: &[required("rawtxs", "array", "canonical bytes in hexadecimal, up to 1,000 of them"), MAX_FEE, NO_WAIT],
+        params: &[SEVERAL, MAX_FEE, NO_WAIT],
         result: "a list in the same order, each entry a txid or an error",
         errors: &[code::DESERIALIZATION, code::INVALID_PARAMETER],
         example: r#"[["00000000"]]"#,
@@ -164,6 +165,20 @@ methods![
         public: Some(cost::SEND),
         about_money: false,
         handler: Waiting(sending::send_raw_transactions),
+    },
+    Method {
+        name: "sendallandwait",
+        about: "Submits several signed transactions together, and answers when each has the result that \
+                sendandwait would give. Parents must precede their children. Ask for `short` receipts: if the \
+                response gets too large, the call fails, although the transactions were sent.",
+        params: &[SEVERAL, TIMEOUT, MAX_FEE, NO_WAIT, SHORT],
+        result: "a list in the same order, each entry a status or an error",
+        errors: &[code::MISC, code::DESERIALIZATION, code::INVALID_PARAMETER],
+        example: r#"[["00000000"]]"#,
+        access: Access::Send,
+        public: Some(cost::SEND),
+        about_money: false,
+        handler: Waiting(sending::send_all_and_wait),
     },
     Method {
         name: "testmempoolaccept",

@@ -124,7 +124,7 @@ async fn admitted(
         }
     };
     let context = match context.is_public() {
-        true => Arc::new(context.for_client(Arc::clone(&place.client_lock))),
+        true => Arc::new(context.for_client(client.clone(), Arc::clone(&place.client_lock))),
         false => Arc::clone(context),
     };
     let caller = Caller { context, client, amount_texts, subscriptions: None };

@@ -6,12 +6,12 @@ use super::sink::Sink;
 use crate::query::{RpcError, code, trace_ancestor, with_receipt};
 use crate::rpc::bounds::{PROMPT_SUBSCRIBERS_MAX, SUBSCRIBER_PAUSE_MS_MAX};
 use crate::rpc::context::Context;
-use crate::rpc::events::{BlockEvent, Filter, Inbox, Notification, Topic, Trigger};
+use crate::rpc::events::{BlockEvent, Filter, Inbox, Notification, Topic, Trigger, bodies};
 use crate::rpc::method::Args;
 use crate::rpc::methods::define::{answer, cost};
 use crate::rpc::methods::subscriptions::filter;
 use crate::rpc::table::SCHEMAS;
-use crate::view::ViewEvent;
+use crate::view::{Missed, Subscription, ViewEvent};
 use hashbrown::HashSet;
 use serde::Serialize;
 use std::sync::Arc;
@@ -24,8 +24,6 @@ use timecoin_protocol::engine::Status;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 
 /// A block with the txids of its transfers.
 type ReadBlock = (Arc<CommittedBlock>, Vec<Txid>);
@@ -70,7 +68,7 @@ impl Progress {
     fn is_old(&self, trigger: Trigger, context: &Context) -> bool {
         let outcome = match trigger {
             Trigger::Block(height) => return height < self.replayed,
-            Trigger::Payment(txid) => context.view.outcomes.get(&txid),
+            Trigger::Payment(txid) => context.view.payments().left_with(&txid).cloned(),
         };
         outcome.is_some_and(|known| matches!(known.status, Status::Committed(height) if height < self.replayed))
     }
@@ -78,15 +76,15 @@ impl Progress {
 
 /// The source of a subscription's new events.
 enum Feed {
-    All(Receiver<ViewEvent>),
+    All(Subscription),
     Routed(Inbox),
 }
 
 impl Feed {
     fn new(filter: &Filter, context: &Context) -> Self {
         match filter.subjects() {
-            Some(subjects) => Self::Routed(context.router.join(subjects, &context.view.pool)),
-            None => Self::All(context.view.subscribe()),
+            Some(subjects) => Self::Routed(context.router.join(subjects, || bodies(&context.view.payments()))),
+            None => Self::All(context.view.follow()),
         }
     }
 }
@@ -133,10 +131,13 @@ impl Subscriber {
         self.replay().await?;
         loop {
             match &mut self.feed {
-                Feed::All(subscription) => match subscription.recv().await {
-                    Ok(event) => self.deliver(&event).await?,
-                    Err(RecvError::Lagged(missed)) => self.bridge_gap(missed).await?,
-                    Err(RecvError::Closed) => return Err(RpcError::stopping()),
+                Feed::All(subscription) => match subscription.next().await {
+                    Ok(events) => {
+                        for event in events.iter() {
+                            self.deliver(event).await?;
+                        }
+                    }
+                    Err(Missed(missed)) => self.bridge_gap(missed).await?,
                 },
                 Feed::Routed(inbox) => match inbox.next().await {
                     Some((trigger, messages)) if self.advance(trigger).await? => self.send(messages).await?,
@@ -145,7 +146,7 @@ impl Subscriber {
                 },
             }
             if let (Filter::Finality { wanted: None, .. }, Feed::All(subscription)) = (&*self.filter, &self.feed)
-                && subscription.is_empty()
+                && subscription.waiting() == 0
                 && let Some(pause) = pause(self.context.view.subscribers())
             {
                 tokio::time::sleep(pause).await;

@@ -130,7 +130,6 @@ async fn converse(
                     // A ping has queued a pong, which is written before the next message is read.
                 }
                 Ok(Some(Err(Error::PayloadTooLong { .. }))) => {
-                    let _ = socket.feed(Message::text(too_large(&caller).text)).await;
                     return (CloseCode::MESSAGE_TOO_BIG, "the request is too long");
                 }
                 Ok(Some(Err(_))) => return (CloseCode::PROTOCOL_ERROR, "the message is malformed"),

@@ -15,7 +15,7 @@ pub(crate) use conditions::Place;
 pub(crate) use following::{halt_warning, why_not_current};
 pub(crate) use history::reach_text;
 pub(crate) use margin::{Margin, margin_warning};
-pub(crate) use storage::first_block;
+pub(crate) use storage::{read_data, start_obstacle};
 
 use crate::view::View;
 use axum::http::StatusCode;

@@ -7,25 +7,21 @@ use crate::store::{ChainReader, Pressure, fullest_disk};
 use crate::view::{DataRead, View};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::validator::Height;
 
 /// Reads the data directory, or returns the previous result if that is slow.
-pub(super) fn read_data(view: &View) -> Option<DataRead> {
+pub(crate) fn read_data(view: &View) -> Option<DataRead> {
     let chain = Arc::clone(&view.chain);
     let genesis = Arc::clone(&view.genesis);
     let height = view.state.load().height;
+    let prunes = view.disks.prune_bytes.get().is_some();
     view.disks.data.get(move || DataRead {
         error: read_error(&chain, &genesis, height),
         fullest: chain.dir().and_then(fullest_disk),
         first_block: chain.dated_first_block(&genesis).ok(),
+        prunable_bytes: prunes.then(|| chain.prunable_bytes()),
     })
-}
-
-/// Returns the height from which on all blocks are kept, and its date in milliseconds. Waits briefly for the disk.
-pub(crate) fn first_block(view: &View) -> Option<(Height, u64)> {
-    read_data(view)?.first_block
 }
 
 /// Checks that the database is readable, and that no disk hangs.
@@ -50,7 +46,7 @@ pub(super) fn space(view: &View, read: Option<&DataRead>) -> Option<Check> {
 pub(super) fn ledger(view: &View) -> Option<Check> {
     let text = "the ledger is written more slowly than blocks arrive, so this node refuses payments as busy, and may \
                 fall behind; give it a faster disk or processor, or more memory for the system's file cache";
-    (view.synced.load(Ordering::Relaxed) && view.chain.pressure() != Pressure::Low).then(|| Check::degraded(text))
+    (view.is_synced() && view.chain.pressure() != Pressure::Low).then(|| Check::degraded(text))
 }
 
 /// Reports files that were moved, replaced or deleted (D-32). Fails if the node is stopping for that.
@@ -59,6 +55,11 @@ pub(super) fn files(view: &View) -> Option<Check> {
     let warnings = [files.warnings.load().as_slice(), view.disks.missing_files.load().as_slice()].concat();
     let outcome = if files.is_lost() { CheckStatus::Failed } else { CheckStatus::Degraded };
     (!warnings.is_empty()).then(|| Check { outcome, text: warnings.join(". Also, ") })
+}
+
+/// Returns the reason why the node might not start again if it were stopped now.
+pub(crate) fn start_obstacle(view: &View) -> Option<String> {
+    files(view).or_else(|| unwritable(view)).map(|check| check.text).or_else(|| hang(view))
 }
 
 /// Reports a disk that takes no new file, whatever its free space.

@@ -210,8 +210,8 @@ fn a_signing_validator_that_blocks_leave_out_is_warned_and_stays_ready_v_8() {
     {
         let mut chain = Chain::under(RuleSet::PRESENCE);
         let (view, _directory) = view_of(&chain, Some(key(1)));
-        view.synced.store(is_synced, Ordering::Relaxed);
-        view.gauges.store(Arc::new(Gauges { signing, ..Gauges::default() }));
+        view.amend(|standing| standing.is_caught_up = is_synced);
+        view.amend(|standing| standing.gauges = Gauges { signing, ..Gauges::default() });
         for _ in 0..chain.genesis.params.epoch_blocks {
             chain.block(&[1]);
             view.note_attendance(&view.state.swap(Arc::new(chain.state.clone())), &chain.state, is_synced, signing);

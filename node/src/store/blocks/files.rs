@@ -1,4 +1,4 @@
-//! The stored blocks, whether they are in the table or in segments (`STORE.md` D-3, D-26).
+//! The stored blocks, whether they are in the table or in segments (`FORMATS.md` D-3, D-26).
 
 use super::folder::{InDirectory, SegmentFolder, name_of};
 use super::segment::{Stored, number_of};
@@ -311,10 +311,16 @@ impl BlockFiles {
     }
 
     /// Returns the size of each run of blocks in bytes, by the height after its last one, in ascending order.
-    ///
-    /// The table's file keeps its size when blocks go, so its runs are estimated from one block each.
     pub fn sizes(&self) -> Result<Vec<(Height, u64)>, StoreError> {
         let mut sizes = self.segments().map_or(Ok(Vec::new()), Segments::sizes)?;
+        sizes.extend(self.table_sizes());
+        sizes.sort_unstable();
+        Ok(sizes)
+    }
+
+    /// Returns the runs of the table. Its file keeps its size when blocks go, so they are estimated from one block each.
+    pub(crate) fn table_sizes(&self) -> Vec<(Height, u64)> {
+        let mut sizes = Vec::new();
         // Ignore read errors in `blocks.redb`. Damage there must not stop the pruning of blocks in the segment files.
         let run_blocks = self.table_blocks().unwrap_or(0).div_ceil(TABLE_SAMPLES).max(1);
         let mut from = Height(0);
@@ -324,8 +330,7 @@ impl BlockFiles {
             // The pages of a B-tree are two thirds full on average.
             sizes.push((from, sample.map_or(0, |bytes| bytes.len() as u64) * run_blocks * 3 / 2));
         }
-        sizes.sort_unstable();
-        Ok(sizes)
+        sizes
     }
 
     /// Removes up to `count` of the table's blocks below `end`. Returns `false` if it has none.

@@ -1,4 +1,4 @@
-//! Notices older segments that are moved, replaced or deleted while the node runs (`STORE.md` D-32).
+//! Notices older segments that are moved, replaced or deleted while the node runs (`FORMATS.md` D-32).
 
 use super::folder::{FOLDER, InDirectory, SegmentFolder, name_of};
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! The committed blocks (`STORE.md` D-3, D-26).
+//! The committed blocks (`FORMATS.md` D-3, D-26).
 //!
 //! [`BlockFiles`] stores blocks: in the `table` of `blocks.redb` at first, and in `segments` once
 //! the directory has migrated. [`BlockStore`] decides which of them readers see, caches the latest

@@ -1,4 +1,4 @@
-//! The format of a segment: an index, then the blocks of one range of heights (`STORE.md` D-26).
+//! The format of a segment: an index, then the blocks of one range of heights (`FORMATS.md` D-26).
 
 use crate::store::database::guard::unreadable;
 use crate::store::ledger::tables::ROW_BYTES_MAX;

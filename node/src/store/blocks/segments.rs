@@ -1,5 +1,5 @@
 //! The segments of a node: files with [`SEGMENT_BLOCKS`] heights each, so that a write costs the
-//! same at any age of the chain, and pruning deletes files (`STORE.md` D-26).
+//! same at any age of the chain, and pruning deletes files (`FORMATS.md` D-26).
 
 use super::folder::{FOLDER, SegmentFolder, name_of};
 use super::segment::{self, SEGMENT_BLOCKS, Stored, Writer, number_of};

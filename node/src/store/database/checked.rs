@@ -1,4 +1,4 @@
-//! Checks every page that redb reads from a disk (`STORE.md` D-25).
+//! Checks every page that redb reads from a disk (`FORMATS.md` D-25).
 //!
 //! redb stores a checksum for each page, but checks none on reads. It reaches a page only through a
 //! pointer that it has read before, or after writing the page itself. Both pass through this

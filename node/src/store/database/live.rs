@@ -1,4 +1,4 @@
-//! Reads a database while another process may write it (`STORE.md` D-31).
+//! Reads a database while another process may write it (`FORMATS.md` D-31).
 //!
 //! The header fixes all pages of a commit by their checksums. A read that meets an overwritten page
 //! starts again from the newer header, so it needs no lock.

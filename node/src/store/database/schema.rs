@@ -1,4 +1,4 @@
-//! Database layout versions (`STORE.md`, "Versions").
+//! Database layout versions (`FORMATS.md`, "Versions").
 //!
 //! No start converts a file. A new layout gets a higher version, and the program goes on reading the earlier ones. A
 //! file's version is raised in place, at the latest when it first holds something that older programs would misread.
@@ -12,16 +12,20 @@ use timecoin_protocol::rules::RuleSet;
 
 /// Highest version of `blocks.redb`: blocks may spend id coins (U-7).
 pub(crate) const BLOCKS_VERSION: u32 = 14;
+/// Highest version of `blocks.redb` that the last release opens.
+pub(crate) const BLOCKS_VERSION_LAST_RELEASE: u32 = 13;
 /// Version of `blocks.redb` from which new blocks go to the segments in `blocks/` (D-26).
 pub(crate) const BLOCKS_VERSION_SEGMENTS: u32 = 12;
 /// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs
 /// open the file for as long as they can validate it (U-7).
 pub(crate) const BLOCKS_VERSION_RULES_1: u32 = 9;
 const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
-/// Highest version of `ledger.redb`: its indexes have levels (D-34).
-pub(crate) const LEDGER_VERSION: u32 = 11;
-/// Version of a `ledger.redb` whose indexes are single tables. These become the lowest levels as they are.
-const LEDGER_VERSION_FLAT: u32 = 10;
+/// Highest version of `ledger.redb`: its large tables are packed runs (D-34).
+pub(crate) const LEDGER_VERSION: u32 = 12;
+/// Highest version of a `ledger.redb` that has only plain tables, which is that of the last release (U-7).
+pub(crate) const LEDGER_VERSION_PLAIN: u32 = 11;
+/// Lowest version of a `ledger.redb` whose tables serve as the oldest runs.
+const LEDGER_VERSION_MIN: u32 = 10;
 /// Layout version of journals and vote histories.
 pub(crate) const JOURNAL_VERSION: u32 = 9;
 /// Version of a journal or vote history that has held the entry of a group (U-7).
@@ -59,7 +63,7 @@ impl StoreFile {
     pub(in crate::store) const fn first_version(self) -> u32 {
         match self {
             Self::Blocks => BLOCKS_VERSION_RULES_1,
-            Self::Ledger => LEDGER_VERSION_FLAT,
+            Self::Ledger => LEDGER_VERSION_MIN,
             Self::Journal | Self::History => JOURNAL_VERSION,
         }
     }
@@ -134,7 +138,7 @@ fn version_in(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<
     Ok(meta.get(META_SCHEMA)?.and_then(|stored| stored.value().try_into().ok()).map(u32::from_le_bytes))
 }
 
-fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
+pub(crate) fn write_version(transaction: &WriteTransaction, version: u32) -> Result<(), redb::Error> {
     transaction.open_table(META)?.insert(META_SCHEMA, version.to_le_bytes().as_slice())?;
     Ok(())
 }

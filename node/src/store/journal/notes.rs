@@ -1,4 +1,4 @@
-//! Notes of a key's last signature, which expose an old copy of its vote history (`STORE.md` D-33).
+//! Notes of a key's last signature, which expose an old copy of its vote history (`FORMATS.md` D-33).
 //!
 //! The machine keeps one note for each key and network, outside the node's directories, so no copy or restore of those
 //! sets it back. The data directory has a duplicate, which travels with the blocks to another machine. A devnet has

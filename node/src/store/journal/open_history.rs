@@ -1,4 +1,4 @@
-//! The file of a vote history that is in use. It outlasts `mv`, `rm` and `cp` (`STORE.md` D-32).
+//! The file of a vote history that is in use. It outlasts `mv`, `rm` and `cp` (`FORMATS.md` D-32).
 //!
 //! A sync into a deleted or overwritten file succeeds, but makes nothing durable. So the writer checks the file after
 //! each sync, before the votes leave. It keeps the log in memory, and *rescues* a lost one on the spot.

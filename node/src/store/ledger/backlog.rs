@@ -1,4 +1,4 @@
-//! Writes checkpoints in the background, and pushes back when they fall behind (`STORE.md` D-10).
+//! Writes checkpoints in the background, and pushes back when they fall behind (`FORMATS.md` D-10).
 //!
 //! The layers in memory are the backlog. As with the write stalls of an LSM tree, the answer has stages:
 //!

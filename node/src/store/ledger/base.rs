@@ -71,7 +71,7 @@ pub struct Base {
     /// Cached, because the path that holds it can be long.
     first_block_ms: OnceLock<Option<u64>>,
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
-    utxos: ReadOnlyTable<&'static [u8; 36], &'static [u8]>,
+    pub utxos: View<36, &'static [u8]>,
     pub owner_utxos: View<64, &'static [u8]>,
     pub transactions: View<32, Place>,
     pub owner_transactions: View<32, &'static [u8; 32]>,
@@ -83,8 +83,8 @@ pub struct Base {
 }
 
 impl Base {
-    /// Opens the last checkpoint.
-    pub fn open(database: &Database) -> Result<Self, redb::Error> {
+    /// Opens the last checkpoint. It shares the filters that an `earlier` one of the same open database has read.
+    pub fn open(database: &Database, earlier: Option<&Self>) -> Result<Self, redb::Error> {
         let transaction = database.begin_read()?;
         let meta = transaction.open_table(META)?;
         let state = meta.get(META_STATE)?.ok_or_else(|| redb::Error::Corrupted("it has no checkpoint".to_owned()))?;
@@ -95,13 +95,17 @@ impl Base {
             totals: Totals::default(),
             first_block_ms: OnceLock::new(),
             meta,
-            utxos: transaction.open_table(UTXOS)?,
-            owner_utxos: View::open(&transaction, OWNER_UTXOS)?,
-            transactions: View::open(&transaction, TRANSACTIONS)?,
-            owner_transactions: View::open(&transaction, OWNER_TRANSACTIONS)?,
-            memos: View::open_or_empty(&transaction, MEMOS)?,
-            summaries: View::open_or_empty(&transaction, SUMMARIES)?,
-            block_hashes: View::open(&transaction, BLOCK_HASHES)?,
+            utxos: View::open(&transaction, UTXOS, earlier.map(|base| &base.utxos))?,
+            owner_utxos: View::open(&transaction, OWNER_UTXOS, earlier.map(|base| &base.owner_utxos))?,
+            transactions: View::open(&transaction, TRANSACTIONS, earlier.map(|base| &base.transactions))?,
+            owner_transactions: View::open(
+                &transaction,
+                OWNER_TRANSACTIONS,
+                earlier.map(|base| &base.owner_transactions),
+            )?,
+            memos: View::open_or_empty(&transaction, MEMOS, earlier.map(|base| &base.memos))?,
+            summaries: View::open_or_empty(&transaction, SUMMARIES, None)?,
+            block_hashes: View::open(&transaction, BLOCK_HASHES, None)?,
             epochs: transaction.open_table(EPOCHS)?,
             validator_sets: transaction.open_table(VALIDATOR_SETS)?,
         })
@@ -114,7 +118,7 @@ impl Base {
 
     /// Opens the last checkpoint for reading.
     pub fn of(database: &Database) -> Result<Self, StoreError> {
-        StoreFile::Ledger.read(|| Self::open(database))
+        StoreFile::Ledger.read(|| Self::open(database, None))
     }
 
     fn value<T: Encode + Decode<()>>(&self, key: &str) -> Result<Option<T>, redb::Error> {
@@ -162,7 +166,7 @@ impl Base {
             + self.memos.rows * 32
             + self.summaries.rows * (12 + 80)
             + self.block_hashes.rows * (32 + 8);
-        // The pages of a B-tree are two thirds full on average.
+        // Pages are about two thirds full: those of a B-tree anyway, and those of runs once pruning has thinned them.
         content_bytes * 3 / 2
     }
 
@@ -264,15 +268,14 @@ impl Base {
 
     /// Returns all outputs, in order of outpoint.
     pub fn outputs(&self) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), redb::Error>>, redb::Error> {
-        let rows = self.utxos.range::<&[u8; 36]>(..)?;
-        Ok(rows.map(|row| {
+        Ok(self.utxos.all()?.map(|row| {
             let (key, utxo) = row?;
-            Ok((tables::outpoint(key.value()), tables::decode(utxo.value())?))
+            Ok((tables::outpoint(&key), tables::utxo(utxo.value())?))
         }))
     }
 
     pub fn utxo(&self, outpoint: &OutPoint) -> Result<Option<Utxo>, redb::Error> {
-        self.utxos.get(&outpoint_key(outpoint))?.map(|bytes| tables::decode(bytes.value())).transpose()
+        self.utxos.get(&outpoint_key(outpoint))?.map(|bytes| tables::utxo(bytes.value())).transpose()
     }
 
     pub fn place_of(&self, txid: &Txid) -> Result<Option<(Height, u32)>, redb::Error> {

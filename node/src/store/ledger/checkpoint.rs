@@ -2,7 +2,7 @@
 //! (`SPEC.md` D-9). Rows are written in key order. Outputs both created and spent in these
 //! blocks are skipped.
 
-use super::index::{self, Batch, prefix};
+use super::index::{self, Batch, Staged, prefix};
 use super::layer::{Layer, transactions};
 use super::memos;
 use super::tables::{
@@ -38,6 +38,9 @@ pub enum Net<'a> {
 /// Writes `layers`, which follow the checkpoint, and the state after them.
 pub fn write(transaction: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Result<(), redb::Error> {
     let Some((first, last)) = layers.first().zip(layers.last()) else { return Ok(()) };
+    let state = &last.changes().delta().state;
+    // The filters take their seeds from the state.
+    write_state(transaction, state)?;
     let changes = net_changes(layers);
     write_outputs(transaction, &changes)?;
     write_owner_outputs(transaction, &changes)?;
@@ -55,9 +58,7 @@ pub fn write(transaction: &mut SteppedWrite<'_>, layers: &[Arc<Layer>]) -> Resul
             write_epoch(transaction, state)?;
         }
     }
-    let state = &last.changes().delta().state;
-    write_commit(transaction, last.commit(), state)?;
-    write_state(transaction, state)
+    write_commit(transaction, last.commit(), state)
 }
 
 /// Returns whether the block that led to `state` has closed an epoch.
@@ -73,8 +74,8 @@ pub fn write_genesis(database: &Database, genesis: &Genesis, state: &ChainState)
         transaction.delete_table(table)?;
     }
     write_network(&transaction, LEDGER_VERSION, genesis.hash())?;
-    write_new(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     write_first(&transaction, state)?;
+    replace_outputs(&transaction, &genesis.utxos().collect::<Vec<_>>())?;
     if state.rules != RuleSet::FIRST {
         transaction.open_table(META)?.insert(META_FIRST_RULES, encode(&state.rules.number()).as_slice())?;
     }
@@ -91,21 +92,26 @@ pub(crate) fn write_commit(
     Ok(())
 }
 
-/// Inserts new outputs. Each table gets them in its own order, which fills its pages.
-pub(crate) fn write_new(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
-    let mut outputs: Vec<_> = outputs.iter().collect();
-    outputs.sort_unstable_by_key(|(outpoint, _)| *outpoint);
-    let mut utxos = transaction.open_table(UTXOS)?;
-    for (outpoint, utxo) in &outputs {
-        utxos.insert(&outpoint_key(outpoint), encode(utxo).as_slice())?;
+/// Replaces all outputs with a few, such as those of a genesis.
+pub(crate) fn replace_outputs(transaction: &WriteTransaction, outputs: &[(OutPoint, Utxo)]) -> Result<(), redb::Error> {
+    fn replace<const N: usize>(
+        transaction: &WriteTransaction,
+        mut staged: Staged<N>,
+        mut batch: Batch<N>,
+    ) -> Result<(), redb::Error> {
+        batch.sort();
+        staged.extend(transaction, &batch)?;
+        staged.adopt(transaction)
     }
-    let key_of = |(outpoint, utxo): &(OutPoint, Utxo)| owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo));
-    outputs.sort_by_cached_key(|output| key_of(output));
-    let mut owner_utxos = transaction.open_table(OWNER_UTXOS)?;
-    for output @ (_, utxo) in outputs {
-        owner_utxos.insert(&key_of(output), encode(utxo).as_slice())?;
+    let mut by_outpoint = Batch::default();
+    let mut by_owner = Batch::default();
+    for (outpoint, utxo) in outputs {
+        let value = encode(utxo);
+        by_outpoint.push(outpoint_key(outpoint), &value);
+        by_owner.push(owner_key(utxo.output.lock.owner(), &Rank::of(*outpoint, utxo)), &value);
     }
-    Ok(())
+    replace(transaction, Staged::new(UTXOS), by_outpoint)?;
+    replace(transaction, Staged::new(OWNER_UTXOS), by_owner)
 }
 
 /// Writes the initial state of a ledger that has no earlier blocks.
@@ -140,30 +146,17 @@ pub(crate) fn net_changes(layers: &[Arc<Layer>]) -> Vec<(&OutPoint, Net<'_>)> {
     net_changes
 }
 
-/// Applies `changes`, which must be sorted by outpoint.
 fn write_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
+    let mut batch = Batch::with_capacity(changes.len(), UTXO_BYTES_TYPICAL);
     let mut value = Vec::new();
-    write.in_steps(changes, |step, changes| {
-        let mut utxos = step.open_table(UTXOS)?;
-        for &(outpoint, net) in changes {
-            let key = outpoint_key(outpoint);
-            match net {
-                Net::Made(utxo) => {
-                    value.clear();
-                    append(utxo, &mut value);
-                    utxos.insert(&key, value.as_slice())?;
-                }
-                Net::Spent(_) => {
-                    if utxos.remove(&key)?.is_none() {
-                        return Err(redb::Error::Corrupted(format!(
-                            "output {outpoint} is spent but was never created"
-                        )));
-                    }
-                }
-            }
+    for &(outpoint, net) in changes {
+        value.clear();
+        if let Net::Made(utxo) = net {
+            append(utxo, &mut value);
         }
-        Ok(())
-    })
+        batch.push(outpoint_key(outpoint), &value);
+    }
+    index::insert(write, UTXOS, batch)
 }
 
 fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<'_>)]) -> Result<(), redb::Error> {
@@ -194,7 +187,7 @@ fn write_owner_outputs(write: &mut SteppedWrite<'_>, changes: &[(&OutPoint, Net<
             of_owner.iter().for_each(|key| batch.push(*key, &[]));
         }
     }
-    index::erase(write, OWNER_UTXOS, &erased)?;
+    index::erase(write, OWNER_UTXOS, erased)?;
     index::insert(write, OWNER_UTXOS, batch)
 }
 

@@ -1,4 +1,4 @@
-//! The index of transactions by owner and memo (`STORE.md` D-29).
+//! The index of transactions by owner and memo (`FORMATS.md` D-29).
 //!
 //! Earlier programs open the same ledger and do not write this table. The ledger therefore records
 //! the height up to which it is complete, and [`catch_up`] adds the rest from the blocks.

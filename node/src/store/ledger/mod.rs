@@ -5,7 +5,7 @@
 //! block is a `layer` in memory, and an `overlay` joins both. `published` shares the current overlay
 //! between threads, and `backlog` runs each `checkpoint`.
 //!
-//! An `index` spreads its rows over levels, so that writes stay cheap. `memos` keeps the one by memo complete,
+//! An `index` keeps a large table as sorted runs, so that writes stay cheap. `memos` keeps the one by memo complete,
 //! `summaries` spare histories the blocks, and `sweep` removes the rows of pruned blocks.
 
 pub(super) mod backlog;

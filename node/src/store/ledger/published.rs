@@ -102,7 +102,7 @@ impl Published {
             let mut transaction = SteppedWrite::begin(&self.database)?;
             change(&mut transaction)?;
             transaction.commit()?;
-            Base::open(&self.database)
+            Base::open(&self.database, Some(&Arc::clone(self.overlay().base())))
         });
         let base = Arc::new(base.map_err(|error| self.database.cause(error))?);
         self.overlay.rcu(|overlay| overlay.rebased(&base));

@@ -1,4 +1,4 @@
-//! The part of each transaction that an address's history shows (`STORE.md` D-35).
+//! The part of each transaction that an address's history shows (`FORMATS.md` D-35).
 //!
 //! A block has one checksum, so reading a transaction means reading its whole block: up to megabytes for each entry of
 //! a history. A summary has some 70 bytes. Earlier programs write none, so a reader falls back on the block.

@@ -155,7 +155,7 @@ impl Sweep<'_> {
             })?;
             drop(base);
             if !obsolete.is_empty() {
-                self.published.change(|write| index::erase(write, index, &obsolete))?;
+                self.published.change(|write| index::erase(write, index, obsolete))?;
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The ledger's tables and row formats (`SPEC.md` D-6, D-7).
 //!
 //! Ordered keys are fixed-width and big-endian, so byte order matches logical order. Values use the
-//! canonical encoding.
+//! canonical encoding. Each definition is that of a plain table; the first five stand for an [`index`](super::index) of runs.
 
 use redb::{TableDefinition, TypeName, Value};
 use std::cmp::Reverse;
@@ -76,7 +76,16 @@ pub fn decode<T: Encode + Decode<()>>(bytes: &[u8]) -> Result<T, redb::Error> {
     } else {
         codec::decode(bytes, bytes.len())
     };
-    decoded.map_err(|error| redb::Error::Corrupted(format!("a row is unreadable: {error}")))
+    decoded.map_err(unreadable)
+}
+
+/// Decodes an output. It has no list whose length could need a limit, so it is spared the re-encoding in [`decode`].
+pub(super) fn utxo(bytes: &[u8]) -> Result<Utxo, redb::Error> {
+    codec::decode_trusted(bytes).map_err(unreadable)
+}
+
+fn unreadable(error: codec::DecodeError) -> redb::Error {
+    redb::Error::Corrupted(format!("a row is unreadable: {error}"))
 }
 
 /// Encodes a [`UTXOS`] key, which sorts like its outpoint.

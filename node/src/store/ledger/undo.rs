@@ -67,7 +67,7 @@ mod tests {
     use super::*;
     use crate::store::StoreFile;
     use crate::store::database::{DatabaseFile, durable_write};
-    use crate::store::ledger::checkpoint::{write_genesis, write_new};
+    use crate::store::ledger::checkpoint::{replace_outputs, write_genesis};
     use redb::backends::InMemoryBackend;
     use timecoin_protocol::bounds::BOND_UNITS_MIN;
     use timecoin_protocol::hash::Txid;
@@ -88,7 +88,8 @@ mod tests {
         let database = DatabaseFile::on(StoreFile::Ledger, InMemoryBackend::new()).unwrap();
         write_genesis(&database, &genesis, &state).unwrap();
         let transaction = durable_write(&database).unwrap();
-        write_new(&transaction, &[&unspent[..], &[output(5, 5), output(250, 5)]].concat()).unwrap();
+        let all = Vec::from_iter(genesis.utxos().chain(unspent).chain([output(5, 5), output(250, 5)]));
+        replace_outputs(&transaction, &all).unwrap();
         transaction.commit().unwrap();
 
         let mut expected: Vec<_> = genesis.utxos().chain(unspent).chain(spent).collect();

@@ -54,6 +54,8 @@ pub(crate) fn check_ledger(
     if !file.read(|| owned(&base, ids, &work))?.is_of(&state) {
         return Err(file.corrupt("the index of outputs by owner does not have the unspent outputs"));
     }
+    // The sums have scanned the outputs, while payments search for them. `check_indexes` searches the other tables.
+    file.read(|| base.utxos.check().and_then(|()| base.owner_utxos.check()))?;
     Ok(state)
 }
 

@@ -2,6 +2,7 @@
 
 mod backup;
 mod chain_check;
+mod downgrade;
 mod ledger_check;
 mod repair;
 mod salvage;
@@ -11,6 +12,7 @@ mod statistics;
 mod verify;
 
 pub(crate) use backup::{Backup, BackupError, back_up};
+pub use downgrade::Downgrade;
 pub(super) use ledger_check::check_ledger;
 pub use repair::{Remedy, Repair};
 pub(super) use saved::save;

@@ -6,7 +6,6 @@ use crate::store::blocks::folder::FOLDER;
 use crate::store::database::schema;
 use crate::store::ledger::base::Base;
 use crate::store::ledger::index;
-use crate::store::ledger::tables::OWNER_UTXOS;
 use crate::store::{Heights, LongWork, StoreError, StoreFile};
 use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableHandle};
 use std::path::PathBuf;
@@ -100,10 +99,9 @@ impl Maintenance {
         if is_current && file == StoreFile::Ledger {
             let base = Base::of(&database)?;
             statistics.checkpoint = Some(base.height());
-            // The operator expects this index to have one row per unspent output. Its tables also hold tombstones and
-            // the deleted rows that those hide, so count only the live rows.
-            if let Some(index) = tables.iter_mut().find(|table| table.name == OWNER_UTXOS.name()) {
-                index.rows = file.read(|| base.owner_utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1)))?;
+            let rows = file.read(|| rows_of(&base))?;
+            for table in &mut tables {
+                table.rows = rows.iter().find(|(name, _)| *name == table.name).map_or(table.rows, |(_, rows)| *rows);
             }
             // Take the first block's height from the ledger. The files may hold lower blocks: pruned ones that share a
             // file with kept ones, or ones below a gap in the stored chain.
@@ -120,7 +118,19 @@ impl Maintenance {
     }
 }
 
-/// Returns the use of each table. The levels of an index count as one.
+/// Returns the number of rows in each index, whose tables hold chunks, tombstones, and the rows that those hide.
+fn rows_of(base: &Base) -> Result<[(&str, u64); 5], redb::Error> {
+    let owned = base.owner_utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1))?;
+    Ok([
+        (base.utxos.index.name(), base.utxos.all()?.try_fold(0, |count, row| row.map(|_| count + 1))?),
+        (base.owner_utxos.index.name(), owned),
+        (base.transactions.index.name(), base.transactions.rows),
+        (base.owner_transactions.index.name(), base.owner_transactions.rows),
+        (base.memos.index.name(), base.memos.rows),
+    ])
+}
+
+/// Returns the use of each table. The runs of an index count as one.
 fn tables_of(database: &Database) -> Result<Vec<TableUse>, redb::Error> {
     let read = database.begin_read()?;
     let mut tables: Vec<TableUse> = Vec::new();

@@ -382,7 +382,7 @@ fn check_mounted(dir: &Path, files: &BlockFiles, checkpoint: Height) -> Result<(
 
 /// Compacts a ledger that pruning has left mostly unused. That needs a file without readers.
 fn shrink_if_sparse(ledger: &mut DatabaseFile) -> Result<(), StoreError> {
-    if !StoreFile::Ledger.read(|| Base::open(ledger)?.is_sparse())? {
+    if !StoreFile::Ledger.read(|| Base::open(ledger, None)?.is_sparse())? {
         return Ok(());
     }
     tracing::info!("compacting the ledger, since many blocks were removed");

@@ -1,4 +1,4 @@
-//! Remembers under which validator key a data directory runs (`STORE.md` D-3).
+//! Remembers under which validator key a data directory runs (`FORMATS.md` D-3).
 //!
 //! A start without the validator's key may not find its vote history, and so cannot know whether that has the last
 //! blocks. If it lacks them, the validator would sign others in their place, so such a run must not pass them on.

@@ -6,7 +6,7 @@
 //! - A node with blocks keeps their indexes, so the start replaces the outputs in its own ledger.
 
 use super::file::{Output, SnapshotError, SnapshotFile, Summary};
-use super::load::{adopt_staged, stage};
+use super::load::{StagedOutputs, stage};
 use super::retained::{SUFFIX_UNFINISHED, files_in};
 use super::trust::{Trust, check_own};
 use crate::platform::link_target;
@@ -93,8 +93,8 @@ fn prepare_file(
     let state = snapshot.state(genesis.hash(), stopped)?;
     let handover = snapshot.handover()?;
     let fill = move |ledger: &Database| {
-        stage(ledger, &mut snapshot.pieces(), state.utxo_count, dir, stopped)?;
-        Ok(state)
+        let outputs = stage(ledger, &mut snapshot.pieces(), state.utxo_count, dir, stopped)?;
+        Ok((state, outputs))
     };
     let (unfinished, finished) = (dir.join(UNFINISHED), dir.join(FINISHED));
     let making = SnapshotError::of_file("make", &unfinished);
@@ -268,25 +268,26 @@ fn join(
     // Close the old ledger at once: its read transaction would keep redb from reusing pages during the load.
     drop(bring_up(own, base, &blocks, &genesis.params)?);
     let ledger = DatabaseFile::open(file, &dir.join(file.name()))?;
-    stage(&ledger, pieces, state.utxo_count, dir, &AtomicBool::new(false))?;
+    let outputs = stage(&ledger, pieces, state.utxo_count, dir, &AtomicBool::new(false))?;
     blocks.files().write(&[block])?;
     Ok(file.tried(|| {
         let transaction = durable_write(&ledger)?;
         transaction.open_table(META)?.insert(META_EARLIER, encode(&earlier).as_slice())?;
-        commit_at(transaction, state, &block.commit, path)
+        commit_at(transaction, outputs, state, &block.commit, path)
     })?)
 }
 
-/// Commits a ledger with the staged outputs, and their block as its checkpoint. `path` leads to that block.
+/// Commits a ledger with staged outputs, and their block as its checkpoint. `path` leads to that block.
 fn commit_at(
     transaction: WriteTransaction,
+    outputs: StagedOutputs,
     state: &ChainState,
     commit: &Commit,
     path: &[SignedHeader],
 ) -> Result<(), redb::Error> {
     let _work = LongWork::begin("replacing the old outputs");
-    adopt_staged(&transaction)?;
     checkpoint::write_first(&transaction, state)?;
+    outputs.adopt(&transaction)?;
     checkpoint::write_commit(&transaction, commit, state)?;
     transaction.open_table(META)?.insert(META_PATH, encode(&path).as_slice())?;
     transaction.open_table(META)?.insert(META_BEGIN, state.height.0.to_le_bytes().as_slice())?;
@@ -298,17 +299,17 @@ fn make(
     dir: &Path,
     genesis: &Genesis,
     handover: &Handover,
-    fill: impl FnOnce(&Database) -> Result<ChainState, SnapshotError>,
+    fill: impl FnOnce(&Database) -> Result<(ChainState, StagedOutputs), SnapshotError>,
 ) -> Result<Summary, SnapshotError> {
     let create = |file: StoreFile| DatabaseFile::create(file, &dir.join(file.name()));
     // Store the block in `blocks.redb` and not in a segment, so that adopting it takes a single rename.
     BlockFiles::new(create(StoreFile::Blocks)?, None, genesis.hash())?.write(&[&handover.block])?;
     let ledger = create(StoreFile::Ledger)?;
-    let state = fill(&ledger)?;
+    let (state, outputs) = fill(&ledger)?;
     StoreFile::Ledger.tried(|| {
         let transaction = durable_write(&ledger)?;
         write_network(&transaction, LEDGER_VERSION, genesis.hash())?;
-        commit_at(transaction, &state, &handover.block.commit, &handover.path_onwards())
+        commit_at(transaction, outputs, &state, &handover.block.commit, &handover.path_onwards())
     })?;
     Ok(Summary { block: Checkpoint::of(&state), outputs: state.utxo_count })
 }

@@ -243,7 +243,7 @@ impl Download {
         let view = self.fetcher.view();
         let header = &self.handover.block.block.header;
         let epochs = SNAPSHOT_EPOCHS * SNAPSHOTS_KEPT as u64;
-        let claimed_age = view.peers_height.load(Ordering::Relaxed).saturating_sub(header.height.0);
+        let claimed_age = view.standing.load().peers_height.0.saturating_sub(header.height.0);
         if claimed_age >= KeptSnapshots::distance(&view.genesis)
             && let Some(offer) = self.fetcher.offer(peer).await
             && offer.block.block.header.epoch.0.saturating_sub(header.epoch.0) >= epochs

@@ -109,7 +109,7 @@ impl Fetcher {
             is_new &= attempts < SNAPSHOT_ATTEMPTS_MAX && (self.has_few_blocks() || view.is_far_behind());
             // Count the time for which we are stuck at one height, either far behind or with `lacks_source` set. That
             // flag means that all peers ahead of us lack our next block, as happens if they started from a snapshot.
-            let lacks_source = view.catch_up.lacks_source.load(Ordering::Relaxed);
+            let lacks_source = view.standing.load().lacks_source;
             if height != last_height || !(view.is_far_behind() || lacks_source) {
                 last_height = height;
                 waiting_since = Instant::now();

@@ -15,7 +15,7 @@ struct Network {
     delay_ms: u64,
     /// The nodes, at which callers take turns.
     nodes: Vec<Node>,
-    waiting: VecDeque<(Time, Txid)>,
+    waiting: VecDeque<(Time, Vec<Ticket>)>,
     now: Time,
     offered: usize,
 }
@@ -29,10 +29,8 @@ impl Network {
         self.offered += 1;
         let node = &self.nodes[self.offered % self.nodes.len()];
         let Some(_reservation) = node.backlog.enter(&node.group, fee, 0, self.now) else { return false };
-        let mut txid = Txid([0; 32]);
-        txid.0[..8].copy_from_slice(&(self.offered as u64).to_le_bytes());
-        self.nodes.iter().for_each(|node| node.backlog.admitted(txid, fee, self.now));
-        self.waiting.push_back((self.now, txid));
+        let tickets = self.nodes.iter().map(|node| node.backlog.admitted(fee, self.now)).collect();
+        self.waiting.push_back((self.now, tickets));
         true
     }
 
@@ -43,8 +41,8 @@ impl Network {
             self.now = self.now.plus_ms(1);
             let due =
                 self.waiting.iter().take(self.capacity).filter(|(at, _)| at.plus_ms(self.delay_ms) <= self.now).count();
-            for (_, txid) in self.waiting.drain(..due) {
-                self.nodes.iter().for_each(|node| node.backlog.finished(&txid, self.now));
+            for (_, tickets) in self.waiting.drain(..due) {
+                self.nodes.iter().zip(tickets).for_each(|(node, ticket)| node.backlog.finished(Some(ticket), self.now));
             }
             accepted += (0..rate).filter(|_| self.pay(FEE)).count();
         }
@@ -101,7 +99,7 @@ fn a_stall_under_overload_is_no_halt_and_a_lagging_server_refuses_too_p_8() {
     let mut has_capacity = |ms| {
         network.now = network.now.plus_ms(ms);
         let Node { backlog, group } = &network.nodes[0];
-        backlog.finished(&Txid([1; 32]), network.now);
+        backlog.finished(None, network.now);
         backlog.enter(group, FEE, 15_000, network.now).is_some()
     };
     assert_eq!([5_000, 5_000, 500, 500].map(&mut has_capacity), [true, true, true, false], "one large block is no lag");

@@ -2,7 +2,7 @@
 
 use super::{Frame, paid};
 use crate::clock::date as now;
-use crate::query::{Reader, RpcError, duration, percent};
+use crate::query::{Reader, RpcError, coming_rules, coming_sentences, duration, percent};
 use crate::status::health::{Place, margin_warning, problems};
 use crate::status::quorum::Heard;
 use crate::web::activity::FinalPayment;
@@ -31,6 +31,8 @@ struct Overview {
     problems: Vec<String>,
     /// The warning of a thin margin.
     margin: Option<String>,
+    /// The announcement of each later rule set.
+    coming: Vec<String>,
     plot: Option<Plot>,
     payments: Vec<Payment>,
     blocks: Vec<Block>,
@@ -90,7 +92,10 @@ async fn read(site: &Site, root: Root, version: String) -> Result<Bytes> {
     let margin = margin_warning(&site.context.view).as_deref().map(sentence);
     let wallet = site.context.view.invitation.wallet.get().cloned();
     let problems = problems(&site.context.view, Place::Overview).iter().map(|it| sentence(&it.warning(true))).collect();
-    let overview = Overview { frame, problems, margin, plot, payments, blocks, quorum, wallet };
+    let total = site.context.view.state.load().validators.total();
+    let coming =
+        coming_rules(&site.context.view).iter().map(|rules| coming_sentences(rules, total).join(" ")).collect();
+    let overview = Overview { frame, problems, margin, coming, plot, payments, blocks, quorum, wallet };
     Ok(overview.render().map_err(|error| failed(&error))?.into())
 }
 

@@ -2,6 +2,7 @@
 
 use super::validators::{Member, members};
 use super::{Frame, parameter};
+use crate::query::row_of;
 use crate::status::stake::{Stake, stakes_of, unbonding};
 use crate::status::validators::ValidatorStatuses;
 use crate::view::{View, real_weight};
@@ -78,7 +79,7 @@ pub async fn show(
     let view = &site.context.view;
     let state = view.state.load_full();
     let statuses = ValidatorStatuses::of(&state, &view.genesis.params);
-    let member = if is_known(&state, &key) { members(view, &state, &statuses, [key].iter()).pop() } else { None };
+    let member = if is_known(&state, &key) { members(view, [row_of(view, &state)(&key)]).pop() } else { None };
     let Some(member) = member else {
         let said = "As of the last block, this key has neither a vote nor a bond.";
         return Ok(site.missing(root, "There is no such validator", said, &text));

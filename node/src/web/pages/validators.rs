@@ -1,9 +1,7 @@
-//! The page of validators: weight, bond, presence, blocks signed, evidence.
+//! The page of validators: the table of `timed validator list`, with bonds, blocks signed and evidence.
 
 use super::{Frame, parameter};
-use crate::config::Profile;
-use crate::query::percent;
-use crate::status::quorum::online;
+use crate::query::{coming_sentences, percent, presence_sentences, rules_text, validator_table};
 use crate::status::validators::{Membership, ValidatorStatus, ValidatorStatuses, Vote};
 use crate::view::{View, real_total, real_weight};
 use crate::web::bounds::PAGE_MEMBERS_MAX;
@@ -15,16 +13,17 @@ use askama::Template;
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Response, Result};
-use std::cmp::Reverse;
 use std::sync::Arc;
+use timecoin_api::{Presence, ValidatorRow};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;
-use timecoin_protocol::ledger::ChainState;
 
 #[derive(Debug, Template)]
 #[template(path = "validators.html")]
 struct Validators {
     frame: Frame,
+    /// Paragraphs with the totals, or about a search.
+    summary: Vec<String>,
     members: Vec<Member>,
     number: usize,
     more: bool,
@@ -33,7 +32,8 @@ struct Validators {
 #[derive(Debug)]
 pub(super) struct Member {
     pub key: Id,
-    pub profile: Profile,
+    pub name: String,
+    pub contact: String,
     pub state: String,
     pub evidence: Option<String>,
     pub weight: Money,
@@ -41,6 +41,9 @@ pub(super) struct Member {
     pub bond: Option<Money>,
     pub share: String,
     pub signed: String,
+    pub version: String,
+    /// The newest rule set that it is ready for.
+    pub ready: String,
 }
 
 pub async fn show(
@@ -53,30 +56,32 @@ pub async fn show(
     let frame = site.live_frame(root, "validators", site.version(&Subject::Blocks));
     let number = parameter(query.as_deref(), "page").and_then(|page| page.parse().ok()).unwrap_or(1_usize).max(1);
     let from = (number - 1).saturating_mul(PAGE_MEMBERS_MAX);
-    let view = &site.context.view;
-    let state = view.state.load_full();
-    let statuses = ValidatorStatuses::of(&state, &view.genesis.params);
-    let all = ranked(&state, &statuses);
-    if from >= all.len() && number > 1 {
-        return Ok(site.missing(root, "There is no such page", &format!("There are {} validators.", all.len()), ""));
+    let table = validator_table(&site.context.view);
+    let count = table.validators.len();
+    if from >= count && number > 1 {
+        return Ok(site.missing(root, "There is no such page", &format!("There are {count} validators."), ""));
     }
-    let members = members(view, &state, &statuses, all.iter().skip(from).take(PAGE_MEMBERS_MAX));
-    let more = from.saturating_add(PAGE_MEMBERS_MAX) < all.len();
-    Ok(page(StatusCode::OK, &Validators { frame, members, number, more }))
+    let mut summary = vec![presence_sentences(&table).join(" ")];
+    summary.extend(table.coming.iter().map(|rules| coming_sentences(rules, table.total_weight).join(" ")));
+    let members = members(&site.context.view, table.validators.into_iter().skip(from).take(PAGE_MEMBERS_MAX));
+    let more = from.saturating_add(PAGE_MEMBERS_MAX) < count;
+    Ok(page(StatusCode::OK, &Validators { frame, summary, members, number, more }))
 }
 
-/// Returns the current and upcoming validators, heaviest first.
-fn ranked(state: &ChainState, all: &ValidatorStatuses<'_>) -> Vec<PublicKey> {
-    let mut ranked: Vec<PublicKey> = all.validators().iter().map(|validator| validator.key).collect();
-    ranked.sort_by_cached_key(|key| Reverse((state.validators.weight_of(key), all.bond(key))));
-    ranked
+/// Returns the page with the validators that a search has found.
+pub(super) fn found(site: &Site, root: Root, search: &str, rows: Vec<ValidatorRow>) -> Response {
+    let frame = Frame { search: search.to_owned(), ..site.frame(root, "validators") };
+    let summary = vec![format!("{} validators match. Anyone can claim any name; only the key is proof.", rows.len())];
+    let members = members(&site.context.view, rows.into_iter().take(PAGE_MEMBERS_MAX));
+    page(StatusCode::OK, &Validators { frame, summary, members, number: 1, more: false })
 }
 
 /// Describes the status of a validator.
-fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, is_missing: bool) -> String {
+fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, presence: Presence) -> String {
     let Some(ValidatorStatus { membership, epoch, vote, full_epoch }) = all.status(key) else {
         return "has no vote".to_owned();
     };
+    let is_missing = presence == Presence::Offline && vote != Some(Vote::Waiting);
     let stage = match (membership, vote, epoch) {
         (Membership::Removed, ..) => return "lost its vote".to_owned(),
         (Membership::Leaving, _, Some(epoch)) => return format!("leaves before epoch {epoch}"),
@@ -84,6 +89,8 @@ fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, is_missing: bool) -> Stri
         (_, Some(Vote::Fading), _) if is_missing => return "offline, its weight is fading".to_owned(),
         (_, Some(Vote::Seat), _) if is_missing => return "offline, has only a seat".to_owned(),
         _ if is_missing => return "offline".to_owned(),
+        _ if presence == Presence::NotVoting => return "online, but not voting".to_owned(),
+        _ if presence == Presence::Unknown => return "presence unknown".to_owned(),
         (_, Some(Vote::Full) | None, _) => return "votes".to_owned(),
         (_, Some(Vote::Waiting), Some(first)) if epoch == full_epoch => return format!("votes from epoch {first} on"),
         (_, Some(Vote::Waiting), _) if real_weight(&all.next, key).0 > 0 => "votes from the next epoch on",
@@ -95,27 +102,26 @@ fn words(key: &PublicKey, all: &ValidatorStatuses<'_>, is_missing: bool) -> Stri
     full_epoch.map_or_else(|| stage.to_owned(), |full| format!("{stage}; full vote in epoch {full} if it signs"))
 }
 
-pub(super) fn members<'a>(
-    view: &View,
-    state: &ChainState,
-    all: &ValidatorStatuses<'_>,
-    shown: impl Iterator<Item = &'a PublicKey>,
-) -> Vec<Member> {
-    let seen = view.participation.load();
-    let is_online = online(view);
+pub(super) fn members(view: &View, rows: impl IntoIterator<Item = ValidatorRow>) -> Vec<Member> {
+    let state = view.state.load_full();
+    let all = ValidatorStatuses::of(&state, &view.genesis.params);
+    let seen = Arc::clone(&view.standing.load().participation);
     let total = real_total(&state.validators);
-    let member = |key: &PublicKey| {
+    let member = |row: ValidatorRow| {
+        let key = &row.key;
         let weight = real_weight(&state.validators, key);
         let bond = all.bond(key);
-        let is_missing = state.validators.index_of(key).is_some() && !is_online(key);
-        let mut words = words(key, all, is_missing);
+        let mut words = words(key, &all, row.presence);
         if view.validator == Some(*key) {
             words.push_str(", this node");
         }
         let blocks = seen.iter().find(|seen| seen.key == *key).filter(|seen| seen.blocks > 0);
         Member {
             key: Id::new(key),
-            profile: view.profiles.load().get(key).cloned().unwrap_or_default(),
+            ready: rules_text(&row),
+            name: row.name.unwrap_or_default(),
+            contact: row.contact.unwrap_or_default(),
+            version: row.version.unwrap_or_else(|| "unknown".to_owned()),
             state: words,
             evidence: evidence(view, key),
             weight: Money(Amount(weight.0)),
@@ -124,7 +130,7 @@ pub(super) fn members<'a>(
             signed: blocks.map_or_else(|| "–".to_owned(), |seen| format!("{} of {}", seen.signed, seen.blocks)),
         }
     };
-    shown.map(member).collect()
+    rows.into_iter().map(member).collect()
 }
 
 /// Describes a validator's equivocation, if any.
@@ -143,7 +149,8 @@ mod tests {
 
     #[test]
     fn each_stage_has_its_words() {
-        let said = |chain: &Chain, number, is_missing| words(&key(number), &chain.statuses(), is_missing);
+        let presence = |is_missing| if is_missing { Presence::Offline } else { Presence::Online };
+        let said = |chain: &Chain, number, is_missing| words(&key(number), &chain.statuses(), presence(is_missing));
         let mut chain = Chain::under(RuleSet::new(2).unwrap());
         chain.bond(8, 1_000);
         assert_eq!([said(&chain, 1, false), said(&chain, 8, false)], ["votes", "votes from epoch 3 on"]);

@@ -51,7 +51,7 @@ fn the_pages_that_the_programs_cite_lead_to_their_answers() {
         ("CHECKPOINTS.md", &["checkpoints = "]),
         ("KEYS.md", &["# Change the validator key", "# A leaked validator key"]),
         ("NETWORK.md", &["network.external", "reserved_only", "peers_max"]),
-        ("RECOVERY.md", &["# Signing is disabled", "# A testnet is reset", "A wrong genesis file", "# A wrong date"]),
+        ("RECOVERY.md", &["# Signing is disabled", "# A testnet is reset", "# A wrong date"]),
         ("RELAUNCH.md", &["# Wallets"]),
         ("SYNC.md", &["round trip", "backup", "16 MiB"]),
         ("UPGRADES.md", &["To postpone a change"]),

@@ -41,7 +41,7 @@ fn has_signed(reader: &mut Reader, node: &str) -> bool {
 }
 
 fn says(reader: &mut Reader, node: &str, pattern: &str) {
-    reader.run(&format!("timed validator status --config {node}/config.toml"));
+    reader.run(&format!("timed validator status --config {node}/config.toml | tr '\\n' ' '"));
     reader.expect(pattern);
 }
 

@@ -41,7 +41,7 @@ fn a_disk_without_inodes_or_space_is_named_with_its_remedy_d_23() {
     // A write or the monitor meets it first, with the same remedy.
     on_disk("cat /dev/zero >full").fails_with("No space");
     network.await_log("node-1", "exit code 4");
-    assert!(network.log("node-1").contains("Nothing is lost: free some space"));
+    assert!(network.log("node-1").contains("No file is damaged: free some space"));
     node.ready = serde_json::from_str(
         &std::iter::from_fn(|| node.process.line()).find(|line| line.contains("peer_id")).unwrap(),
     )

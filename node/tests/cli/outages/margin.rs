@@ -44,7 +44,7 @@ fn a_thin_margin_names_the_missing_validator_after_its_weight_has_faded() {
     assert!(first.is_ready());
     assert!(first.get("/metrics").contains("\ntimecoin_health{check=\"margin\"} 0\n"));
     assert_eq!(missing(&first), [(key, "berlin".to_owned())]);
-    assert!(network.status("node-1", &first).contains(&format!(" Warning: {THIN}")));
+    assert!(network.status("node-1", &first).contains(&format!("\nWarning: {THIN}")));
     let page = |path| fetch(&first.ready["web"], &format!("GET {path} HTTP/1.0"));
     assert!(page("/").contains(&THIN[1..]) && !page("/").contains("out of date"));
     assert!(page("/validators").contains("offline, has only a seat"));

@@ -17,6 +17,7 @@ mod paths;
 mod rolling;
 mod sentries;
 mod storage;
+mod table;
 mod two_events;
 mod wrong_starts;
 

@@ -24,7 +24,7 @@ fn a_name_reaches_the_peers_stays_text_and_outlasts_an_outage_of_both_sides_n_47
     until("the name", || [&first, &fourth].iter().all(|node| node.get("/metrics").contains(&info)));
     assert!(include_str!("../../../docs/METRICS.md").contains("`timecoin_validator_info{validator,name,contact}`"));
     let in_text = format!("{} \"<b>'Nord' & 'co'</b> שלום\"\u{200e} (contact \"{CONTACT}\")", &key[..12]);
-    assert!(network.status("node-4", &fourth).contains(&format!(" Its peers know it as {in_text}.")));
+    assert!(network.status("node-4", &fourth).contains(&format!("\nIts peers know it as {in_text}.\n")));
     assert_eq!(first.get("/metrics").matches("\ntimecoin_peer_versions{").count(), 1);
 
     fourth.stop("-TERM");
@@ -48,4 +48,25 @@ fn a_name_reaches_the_peers_stays_text_and_outlasts_an_outage_of_both_sides_n_47
         let page = fetch(&first.ready["web"], &format!("GET {path} HTTP/1.0"));
         assert!(page.contains("שלום") && page.contains("&#60;b&#62;") && !page.contains("<b>"), "{page}");
     }
+}
+
+#[test]
+fn init_writes_a_name_once_and_refuses_one_that_peers_would_drop_n_47() {
+    let home = tempfile::tempdir().unwrap();
+    let timed = |arguments: &[&str]| {
+        let mut timed = command(env!("CARGO_BIN_EXE_timed"));
+        run(timed.args(arguments).current_dir(&home).env("TIMED_CONFIG", "my-node/config.toml"))
+    };
+    let init = |name: &str| timed(&["init", "--dir", "my-node", "--name", name, "--contact", CONTACT]);
+    let long = init(&"n".repeat(65));
+    assert!(long.code == 2 && long.err.contains("at most 64 bytes") && !home.path().join("my-node").exists());
+    for _ in 0..2 {
+        init(NAME).ok();
+    }
+    let shown = timed(&["config", "show"]).ok().out;
+    assert!(shown.contains("שלום") && shown.contains(CONTACT), "{shown}");
+    // A second node must not borrow the keys of the first.
+    assert!(!timed(&["config", "show", "--data-dir", "second"]).ok().out.contains(CONTACT));
+    let other = init("Süd");
+    assert!(other.code == 2 && other.err.contains("lacks the line name = \"Süd\""), "{}", other.err);
 }

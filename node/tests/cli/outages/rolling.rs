@@ -16,7 +16,7 @@ struct Cluster {
 impl Cluster {
     fn start(validators: u8) -> Self {
         let mut cluster = Self {
-            network: NetworkDirectory::with_epochs(validators, LONG_EPOCH),
+            network: NetworkDirectory::with_blocks(validators, 100, LONG_EPOCH),
             ports: (0..validators).map(|_| Port::reserve()).collect(),
             nodes: (0..validators).map(|_| None).collect(),
         };
@@ -39,7 +39,7 @@ impl Cluster {
 
     /// Runs the manual's command, with `more` at its end.
     fn wait_to_stop(&self, number: usize, more: &str) -> Ran {
-        let script = scripts(section(UPGRADES, "Rolling upgrade"))[0].replace("--config my-node/config.toml", "");
+        let script = scripts(section(UPGRADES, "Rolling upgrade"))[0].replace("my-node/config.toml", "config.toml");
         let name = format!("node-{}", number + 1);
         let mut shell = super::shell(&self.network, &name, &format!("{} {more}", script.trim_end()));
         run(shell.env("TIMED_RPC__LISTEN", self.ports[number].address().to_string()))
@@ -48,6 +48,7 @@ impl Cluster {
 
 /// Regression test: with one of four off, `healthcheck` and `validator status` exited with 0.
 #[test]
+#[ignore = "in the full tier"]
 fn each_of_four_validators_may_stop_in_turn_but_none_while_another_is_off() {
     let mut cluster = Cluster::start(4);
     for number in 0..4 {
@@ -86,6 +87,35 @@ fn a_validator_that_the_network_needs_is_told_so_without_waiting() {
     pair.stop_node(1);
     for cluster in [Cluster::start(3), pair] {
         let refused = cluster.wait_to_stop(0, "--timeout 86400");
-        assert!(refused.code == 2 && refused.err.contains("a third of the voting weight"), "{}", refused.err);
+        assert!(refused.code == 8 && refused.out.contains("a third of the voting weight"), "{}", refused.out);
     }
+}
+
+/// Regression test: a validator that had missed a change of the rules was told "Do not stop".
+#[test]
+fn a_node_that_holds_or_has_no_vote_can_stop_unless_it_would_not_start_again() {
+    let network = NetworkDirectory::with_flags("--validators 7 --block-time 100 --epoch-blocks 10 --rules 4");
+    let gate = |name: &str, node: &Node| {
+        let mut shell = super::shell(&network, name, "timed validator wait-to-stop --timeout 2");
+        let Ran { code, out, .. } = run(shell.env("TIMED_RPC__LISTEN", node.rpc().trim_start_matches("http://")));
+        (code, out)
+    };
+    let first = Node::start(&mut network.timed("node-1"));
+    let _others = [2, 3, 4, 5, 6].map(|number| first.join(network.timed(&format!("node-{number}"))));
+    let mut timed = network.timed("node-7");
+    timed.env("TIMED_CONSENSUS__RULES_MAX", "4");
+    let late = first.join(timed);
+    late.await_health("holding");
+    assert_eq!(
+        gate("node-7", &late),
+        (0, "This node holds at rules that it lacks, and signs nothing. It can stop now.\n".into())
+    );
+    let follower = first.join(network.timed("follower"));
+    assert_eq!(gate("follower", &follower), (0, "This node has no validator key. It can stop now.\n".into()));
+
+    std::fs::remove_file(network.path("node-7/validator.key")).unwrap();
+    timecoin_harness::until("the missing key", || {
+        let (code, out) = gate("node-7", &late);
+        code == 1 && out.contains("might not start again") && out.contains("validator.key")
+    });
 }

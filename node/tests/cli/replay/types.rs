@@ -42,6 +42,7 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "gettxout" => parse::<Option<api::TxOut>>,
         "gettxoutsetinfo" => parse::<api::OutputSet>,
         "getvalidators" => parse::<api::Validators>,
+        "getvalidatortable" => parse::<api::ValidatorTable>,
         "listbanned" => parse::<Vec<api::Ban>>,
         "listunspent" => parse::<Vec<api::Unspent>>,
         "masternodelist" => parse::<Vec<api::Masternode>>,

@@ -1,4 +1,4 @@
-//! Completing the index of memos from stored blocks (`STORE.md` D-29).
+//! Completing the index of memos from stored blocks (`FORMATS.md` D-29).
 
 use crate::store::support::solo::{MEMO, Stopped};
 use crate::store::support::{Chain, edit_database, flatten};

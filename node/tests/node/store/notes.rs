@@ -1,4 +1,4 @@
-//! The machine remembers each key's last signature (`STORE.md` D-33).
+//! The machine remembers each key's last signature (`FORMATS.md` D-33).
 #![cfg(unix)]
 
 use crate::store::support::solo::Stopped;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use timecoin_node::config::GenesisFile;
 use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Maintenance, Store, Trust, import_snapshot};
+use timecoin_node::store::{Downgrade, HistoryAt, Maintenance, Statistics, Store, StoreFile, Trust, import_snapshot};
 use timecoin_node::wallet::read_key;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
@@ -33,6 +33,9 @@ const NETWORK_BLOCKS_12: &[u8] = include_bytes!("../../data/network-blocks-12.ta
 
 /// The data of a sole validator at height 36. Its indexes have rows in levels, and 16 tombstones (ledger 11).
 const NETWORK_LEDGER_11: &[u8] = include_bytes!("../../data/network-ledger-11.tar.zst");
+
+/// The data of a sole validator at height 30, whose outputs are in three packed runs with filters (ledger 12).
+const NETWORK_LEDGER_12: &[u8] = include_bytes!("../../data/network-ledger-12.tar.zst");
 
 /// A network that begins at rule set 5 (blocks 14), with one used id. The ledger of the killed node 1 is still at
 /// genesis. Node 2 has begun with a snapshot from after the id's block.
@@ -165,6 +168,44 @@ fn levels_tombstones_and_summaries_open_whole_d_34() {
     assert_eq!(Vec::from_iter(outputs.iter().map(|(_, utxo)| utxo.output.amount.0)), [950_000]);
     let history = opened.reader.history_of(&owner, None, 9).unwrap();
     assert_eq!(Vec::from_iter(history.iter().map(|(height, ..)| height.0)), [6, 2]);
+}
+
+#[test]
+fn runs_and_filters_open_whole_d_34() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_LEDGER_12, dir.path());
+    let genesis = GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis;
+    let data = dir.path().join("net/node-1/data");
+    let report = Maintenance::of(&data, None).unwrap().verify(&genesis, true, &|_| {});
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
+    let opened = Store::open(&data, &genesis).unwrap();
+    assert_eq!(opened.state.hash.to_string(), "51c8fdc63b13313b231fe106fc440001df9f6b2acba14821a3faea29a3113596");
+    let txid = "f904e751ece9a0f4c64729713ff693b23fb37507e2ebdf23c8523d6c12bb2b89".parse().unwrap();
+    let utxo = opened.ledger.utxo(&OutPoint { txid, index: 1 }).unwrap().unwrap();
+    assert_eq!((utxo.output.amount.0, utxo.height, opened.state.utxo_count), (99_999_648_901_464, 23, 98));
+    assert_eq!(opened.reader.utxos_of(utxo.output.lock.owner(), None, 9).unwrap().len(), 1);
+}
+
+#[test]
+fn a_node_that_has_pruned_gets_the_layout_of_the_last_release_back_u_7() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(NETWORK_BLOCKS_12, dir.path());
+    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
+    let home = dir.path().join("net/node-1");
+    restore(&home, &genesis).engine().ledger().checkpoint().unwrap();
+    let maintenance = Maintenance::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
+    let ledger = || {
+        let Statistics { blocks, mut files, .. } = maintenance.statistics().unwrap();
+        assert!(blocks.unwrap().0 > Height(1), "it has pruned");
+        files.retain(|file| file.file == StoreFile::Ledger);
+        let tables = files[0].tables.iter().filter(|table| table.name != "meta" && table.rows > 0);
+        (files[0].version, Vec::from_iter(tables.map(|table| (table.name.clone(), table.rows))))
+    };
+    let (version, rows) = ledger();
+    assert_eq!((version, maintenance.downgrade(&genesis).unwrap()), (Some(12), Downgrade::Done));
+    assert_eq!(ledger(), (Some(11), rows));
+    let report = maintenance.verify(&genesis, true, &|_| {});
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
 }
 
 #[test]

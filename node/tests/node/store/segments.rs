@@ -1,4 +1,4 @@
-//! Blocks in segments, and the migration to them (`STORE.md` D-26).
+//! Blocks in segments, and the migration to them (`FORMATS.md` D-26).
 
 use crate::store::support::Choices;
 use crate::store::support::disk::{Disk, Folder};

@@ -1,7 +1,7 @@
 //! Databases of earlier versions (`SPEC.md` D-8).
 
-use crate::store::support::edit_database;
 use crate::store::support::solo::Stopped;
+use crate::store::support::{edit_database, flatten};
 use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
 use std::path::Path;
 use timecoin_node::store::{StoreError, StoreFile};
@@ -15,6 +15,7 @@ const GONE: TableDefinition<'static, u64, u64> = TableDefinition::new("gone");
 
 /// Downgrades a ledger to a version without a migration, adding an obsolete table and removing a new one.
 fn make_older(ledger: &Path) {
+    flatten(ledger);
     edit_database(ledger, |transaction| {
         let mut meta = transaction.open_table(META).unwrap();
         meta.insert("schema", 9_u32.to_le_bytes().as_slice()).unwrap();
@@ -38,7 +39,10 @@ fn a_ledger_of_an_earlier_version_is_made_anew_from_the_blocks() {
     let ledger = Database::open(node.ledger()).unwrap();
     let read = ledger.begin_read().unwrap();
     let tables: Vec<String> = read.list_tables().unwrap().map(|table| table.name().to_owned()).collect();
-    assert!(tables.contains(&"history".to_owned()) && !tables.contains(&"gone".to_owned()), "{tables:?}");
+    assert!(
+        tables.iter().any(|name| name.starts_with("history")) && !tables.contains(&"gone".to_owned()),
+        "{tables:?}"
+    );
 }
 
 /// A ledger that started from a snapshot cannot be rebuilt from the blocks (D-20). If an upgrade

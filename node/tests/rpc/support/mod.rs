@@ -5,7 +5,6 @@ pub mod schema;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tempfile::TempDir;
 use timecoin_harness::{http, socket};
 use timecoin_node::config::RpcConfig;
@@ -97,7 +96,7 @@ impl Node {
         let peer_id = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();
         let validator = Some(key(1).public());
         let view = View::new(genesis, validator, peer_id, opened.state, opened.reader, Time(0), sender);
-        view.synced.store(true, Ordering::Relaxed);
+        view.amend(|standing| standing.is_caught_up = true);
         let (journal, ledger) = (opened.journal, opened.ledger);
         let stop = CancellationToken::new();
         Self { view: Arc::new(view), calls, stop, dir, journal, ledger, parent_commit: opened.last_commit }
@@ -150,7 +149,7 @@ impl Node {
             prepared_at: None,
             final_at,
         };
-        self.view.pool.insert(txid, entry);
+        self.view.payments().admit(entry, None);
         self.view.publish(ViewEvent::Admitted(transaction, admitted));
         txid
     }
@@ -158,12 +157,12 @@ impl Node {
     /// Changes a transaction's status, as the driver does: the view first, then the event.
     pub fn set_status(&self, txid: Txid, status: Status) {
         let final_at = matches!(status, Status::Final(_)).then_some(Time(2_250_000));
-        if let Some(mut entry) = self.view.pool.get_mut(&txid) {
+        if let Some((entry, _)) = self.view.payments().edit(&txid) {
             entry.status = status.clone();
             entry.final_at = final_at;
         }
         let outcome = Outcome { admitted_at: Some(Time(2_000_000)), final_at, ..Outcome::new(status) };
-        self.view.publish(ViewEvent::Status { txid, outcome, text: Arc::default() });
+        self.view.publish(ViewEvent::Status { txid, outcome, text: std::sync::OnceLock::new() });
     }
 
     /// Puts a block with these transfers into the ledger, durably, but tells no reader.
@@ -201,12 +200,12 @@ impl Node {
         let (block, delta) = self.write_block(transactions);
         self.view.state.store(Arc::new(delta.state.clone()));
         for txid in &delta.txids {
-            self.view.pool.remove(txid);
+            self.view.payments().remove(txid);
         }
         self.view.publish(ViewEvent::Block(Arc::clone(&block), Arc::clone(&delta)));
         for txid in &delta.txids {
             let outcome = Outcome::new(Status::Committed(block.block.header.height));
-            self.view.publish(ViewEvent::Status { txid: *txid, outcome, text: Arc::default() });
+            self.view.publish(ViewEvent::Status { txid: *txid, outcome, text: std::sync::OnceLock::new() });
         }
         block
     }

@@ -89,7 +89,7 @@ async fn without_a_quorum_the_missing_validators_are_named() {
 async fn a_node_that_is_behind_says_so() {
     let site = Site::new(Support::default()).await;
     let txid = site.node.admit(&site.payment(0), Status::Pending);
-    site.node.view.synced.store(false, std::sync::atomic::Ordering::Relaxed);
+    site.node.view.amend(|standing| standing.is_caught_up = false);
     reason(&site, txid, "syncing").await;
     assert!(site.get("/").await.body.contains("This node may be out of date"));
 }
@@ -99,7 +99,7 @@ async fn a_rejected_payment_says_why_for_good() {
     let site = Site::new(Support::default()).await;
     let (txid, winner) = (Txid([5; 32]), Txid([6; 32]));
     let outcome = timecoin_node::view::Outcome::new(Status::Rejected(RejectReason::Conflict(winner)));
-    site.node.view.outcomes.insert(txid, outcome);
+    site.node.view.payments().finish(txid, outcome);
     let (page, cause) = reason(&site, txid, "conflict").await;
     assert_eq!(cause["txid"], json!(winner));
     assert!(page.contains("Another payment spent the same money."), "{page}");
@@ -111,7 +111,7 @@ async fn a_dropped_payment_is_not_shown_as_failed_unless_its_ancestor_lost_a_con
     let site = Site::new(Support::default()).await;
     let (txid, ancestor) = (Txid([5; 32]), Txid([6; 32]));
     let reject =
-        |txid, why| site.node.view.outcomes.insert(txid, timecoin_node::view::Outcome::new(Status::Rejected(why)));
+        |txid, why| site.node.view.payments().finish(txid, timecoin_node::view::Outcome::new(Status::Rejected(why)));
     reject(txid, RejectReason::Ancestor(ancestor));
     for (why, has_failed) in [(RejectReason::Evicted, false), (RejectReason::Conflict(Txid([7; 32])), true)] {
         reject(ancestor, why);

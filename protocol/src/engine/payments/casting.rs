@@ -113,6 +113,8 @@ impl Payments {
             return;
         }
         let mut locks: Vec<_> = spends(&entry.transaction).collect();
+        // This comes first, so that no later change of the entry touches the order of eviction.
+        self.pool.advance(txid, Stage::Accepted);
         self.record_body(txid, cx);
         locks.retain(|lock| self.pool.lock(lock));
         // The locks are recorded now, so they are durable no later than the batch with the vote.
@@ -120,7 +122,6 @@ impl Payments {
             cx.record(Record::Locked { epoch: self.epoch, locks });
         }
         self.pool.prefer(txid);
-        self.pool.advance(txid, Stage::Accepted);
         self.outgoing.prepare.txids.push(*txid);
         self.remind_voter(*txid, cx.now);
     }

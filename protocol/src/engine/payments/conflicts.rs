@@ -19,7 +19,7 @@ impl Payments {
         let txid = transaction.txid();
         let Some(tally) = self.pool.tally(&txid) else { return };
         for phase in [Phase::Prepare, Phase::Commit] {
-            tally.votes(phase).keys().for_each(|voter| self.accuse_if_both(phase, *voter, [&txid, other], cx));
+            tally.voters(phase).for_each(|voter| self.accuse_if_both(phase, voter, [&txid, other], cx));
         }
     }
 
@@ -42,7 +42,7 @@ impl Payments {
     }
 
     fn accuse_if_both(&self, phase: Phase, voter: ValidatorIndex, txids: [&Txid; 2], cx: &mut StepContext<'_>) {
-        let vote = |txid| self.pool.tally(txid)?.votes(phase).get(&voter).map(Arc::as_ref);
+        let vote = |txid| self.pool.tally(txid)?.batch_of(phase, voter);
         if let [Some(one), Some(other)] = txids.map(|txid| Some((vote(txid)?, &self.pool.watched(txid)?.body)))
             && cx.would_accuse(&one.0.voter)
             && let Some(evidence) = TwoPayments::of(phase, one, other)

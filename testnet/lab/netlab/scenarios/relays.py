@@ -2,11 +2,13 @@
 
 import statistics
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from netlab.errors import need
 from netlab.lab import Lab, addresses
 from netlab.measure import links
 from netlab.node import Node
+from netlab.payments import pay
 from netlab.scenario import Verdict, scenario, scenario_with_old
 from netlab.scenarios.recovery import need_working, recovers
 from netlab.shell import sysctl
@@ -136,6 +138,34 @@ def sentries(lab: Lab) -> Verdict:
     told = [line.split(";")[0] for line in hidden.complaints()]
     good = recovery.good and packets == 0 and told == ["[-] reachable: through 1 of its 2 reserved peers"]
     return Verdict(good, f"{recovery.figure}; {packets} packets between it and other nodes than its sentries")
+
+
+@scenario
+def sentries_backlog(lab: Lab) -> Verdict:
+    """While a hidden sole validator is off, 10,000 payments of a shop gather at its two sentries."""
+    hidden, shop, *guards = lab.public(4)
+    hidden.host = guards[0].site.ip
+    hidden.flags = ["--set=network.reserved=" + ",".join(addresses(guards)), "--set=network.reserved_only=true"]
+    for guard in guards:
+        guard.flags = [f"--set=network.reserved={hidden.id}@{hidden.site.ip}:24100"]
+    lab.internet.delay(25)
+    lab.genesis([hidden])
+    for node in (hidden, *guards, shop):
+        node.start(addresses([guard for guard in guards if guard is not node]))
+    need(wait(lambda: shop.height() >= 2 and all(shop.linked(guard) for guard in guards), 60), "links and blocks")
+
+    def waiting(node: Node) -> float:
+        return node.metric("timecoin_pool_transactions") - node.metric("timecoin_pool_final_transactions")
+
+    with ThreadPoolExecutor() as pool:
+        paying = pool.submit(pay, lab, [shop], rate=1000, seconds=12)
+        need(wait(lambda: shop.metric("timecoin_transactions_admitted_total") > 200, 60), "payments")
+        hidden.stop()
+        need(wait(lambda: all(waiting(guard) >= 10_000 for guard in guards), 30), "a backlog")
+        hidden.resume()
+        took = wait(lambda: waiting(shop) == 0, 60)
+        paid = paying.result()
+    return Verdict(took is not None and took <= 15 and paid.good, f"all are final {after(took)}")
 
 
 @scenario

@@ -9,11 +9,12 @@
 
 use super::{Entry, Extent, Listing, Query, Sighting};
 use crate::codec::digest;
+use crate::locks::locked;
 use crate::{Chain, Error};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::hash::Txid;
 
@@ -63,12 +64,6 @@ pub(crate) struct Cutoffs {
     pub(crate) directory: Option<PathBuf>,
     /// The cutoffs with their names, sorted by those.
     memory: Arc<Mutex<Vec<(String, Cutoff)>>>,
-}
-
-impl Cutoffs {
-    fn memory(&self) -> MutexGuard<'_, Vec<(String, Cutoff)>> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Returns the cutoff of a name in a sorted list, or else the place where it belongs.
@@ -121,7 +116,7 @@ impl Chain {
             // A failure is ignored, since a later process can fall back on the date.
             let _ = self.host().write(directory.join(&name), crate::json::text(&json!(cutoff))).await;
         }
-        let mut memory = self.cutoffs.memory();
+        let mut memory = locked(&self.cutoffs.memory);
         if memory.len() >= REMEMBERED_MAX {
             memory.remove(0);
         }
@@ -132,7 +127,7 @@ impl Chain {
     }
 
     async fn known_cutoff(&self, name: &str) -> Option<Cutoff> {
-        let remembered = find(&self.cutoffs.memory(), name).ok();
+        let remembered = find(&locked(&self.cutoffs.memory), name).ok();
         if remembered.is_some() {
             return remembered;
         }

@@ -4,6 +4,9 @@
 //! Behind a gateway, each page may come from another node. So each names its own tip. A list is complete up to the
 //! lowest tip of its first pages. A later page counts only if its node has reached the block at which it begins, and it
 //! repeats the last entry of the page before, which a node that lags cannot do.
+//!
+//! Each batch of calls begins by asking for the node's tip and its first block. A list is complete only between the two,
+//! so "unpaid" needs both.
 
 use super::{Entry, Extent};
 use crate::chain::balance_cache::flagged;

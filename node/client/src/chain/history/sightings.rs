@@ -1,10 +1,11 @@
 //! Finds the payments with one memo among listed transactions, and proves them.
 
 use super::Entry;
+use crate::locks::locked;
 use crate::rpc::Presence;
 use crate::{Chain, Error};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::receipt::Proven;
 use timecoin_protocol::transaction::TransactionBody;
@@ -25,17 +26,13 @@ pub(crate) struct Sighting {
 pub(crate) struct Sightings(Mutex<BTreeMap<Txid, Option<Sighting>>>);
 
 impl Sightings {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<Txid, Option<Sighting>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns those `entries` that have the memo, oldest first. The entries are newest first.
     ///
     /// # Errors
     /// The node calls a transaction final, and does not prove it.
     pub(crate) async fn check(&self, chain: &Chain, entries: Vec<&Entry>, memo: &[u8]) -> Result<Vec<Sighting>, Error> {
         let unknown = |is_wanted: fn(&Entry) -> bool| -> Vec<&Entry> {
-            let known = self.known();
+            let known = locked(&self.0);
             let unknown = entries.iter().rev().filter(|entry| !known.contains_key(&entry.txid));
             unknown.filter(|entry| is_wanted(entry)).copied().collect()
         };
@@ -47,7 +44,7 @@ impl Sightings {
         let undated = |txid, body, proven| Some(Sighting { txid, body, proven, time_ms: 0 });
         for (txid, body) in unread.iter().zip(chain.bodies(&unread, Presence::Expected).await?) {
             match body {
-                Ok(body) if body.memo != memo => drop(self.known().insert(*txid, None)),
+                Ok(body) if body.memo != memo => drop(locked(&self.0).insert(*txid, None)),
                 Ok(body) => drop(found.insert(*txid, undated(*txid, body, None))),
                 // It may have left the pool. If it is final, its receipt is asked for.
                 Err(_) => {}
@@ -57,7 +54,7 @@ impl Sightings {
         for (body, proven) in chain.prove_listed(&finals).await? {
             found.insert(proven.txid, undated(proven.txid, body, Some(proven)));
         }
-        let mut known = self.known();
+        let mut known = locked(&self.0);
         let mut sightings = Vec::new();
         for entry in entries.iter().rev() {
             let seen = found.get(&entry.txid).cloned().flatten();

@@ -2,6 +2,9 @@
 //!
 //! The watcher lists the transactions since its last block, again and again. A subscription only
 //! says when to do so, so a lost notification costs time and no payment.
+//!
+//! The watcher lists histories, and a subscription only wakes it. So a lost notification costs time and no payment, and a
+//! host needs no WebSocket.
 
 mod backlog;
 mod delivery;

@@ -1,7 +1,7 @@
 //! The secret of a webhook, and the signatures made with it (standardwebhooks.com).
 
 use crate::text::{clean_text, is_blank};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
+use base64ct::{Base64, Encoding as _};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use zeroize::Zeroizing;
@@ -24,7 +24,7 @@ pub(crate) fn read(path: &std::path::Path) -> Result<Secret, crate::Error> {
 /// Returns the text of a random secret.
 #[cfg(not(target_family = "wasm"))]
 pub(crate) fn new_secret() -> Zeroizing<String> {
-    format!("whsec_{}\n", BASE64_STANDARD.encode(rand::random::<[u8; 32]>())).into()
+    format!("whsec_{}\n", Base64::encode_string(&rand::random::<[u8; 32]>())).into()
 }
 
 /// Decodes a secret in base64, with or without the usual prefix `whsec_`. White space is ignored.
@@ -33,7 +33,7 @@ pub(crate) fn decode(text: &str) -> Option<Secret> {
     let mut compact = Zeroizing::new(String::with_capacity(text.len()));
     compact.extend(clean_text(text).chars().filter(|c| !is_blank(*c)));
     let encoded = compact.strip_prefix("whsec_").unwrap_or(&compact);
-    BASE64_STANDARD.decode(encoded).ok().map(Zeroizing::new).filter(|secret| secret.len() >= SECRET_BYTES_MIN)
+    Base64::decode_vec(encoded).ok().map(Zeroizing::new).filter(|secret| secret.len() >= SECRET_BYTES_MIN)
 }
 
 fn mac(secret: &[u8], id: &str, timestamp: u64, body: &str) -> Option<Hmac<Sha256>> {
@@ -44,7 +44,7 @@ fn mac(secret: &[u8], id: &str, timestamp: u64, body: &str) -> Option<Hmac<Sha25
 /// Returns the signature of a webhook.
 #[cfg(not(target_family = "wasm"))]
 pub(crate) fn signature(secret: &[u8], id: &str, timestamp: u64, body: &str) -> String {
-    let text = |mac: Hmac<Sha256>| format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()));
+    let text = |mac: Hmac<Sha256>| format!("v1,{}", Base64::encode_string(&mac.finalize().into_bytes()));
     mac(secret, id, timestamp, body).map(text).unwrap_or_default()
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn signature(secret: &[u8], id: &str, timestamp: u64, body: &str) -> 
 #[cfg(target_family = "wasm")]
 pub(crate) fn is_signed(secret: &[u8], id: &str, timestamp: u64, body: &str, header: &str) -> bool {
     let Some(mac) = mac(secret, id, timestamp, body) else { return false };
-    let mut given = header.split(' ').filter_map(|text| BASE64_STANDARD.decode(text.strip_prefix("v1,")?).ok());
+    let mut given = header.split(' ').filter_map(|text| Base64::decode_vec(text.strip_prefix("v1,")?).ok());
     given.any(|signature| mac.clone().verify_slice(&signature).is_ok())
 }
 
@@ -76,7 +76,7 @@ mod tests {
     /// Regression test: `openssl rand -base64 64` wraps its output, which was refused.
     #[test]
     fn a_secret_may_have_line_breaks_and_no_prefix() {
-        let encoded = BASE64_STANDARD.encode([7; 64]);
+        let encoded = Base64::encode_string(&[7; 64]);
         let (first, second) = encoded.split_at(64);
         for text in [format!("whsec_{first}\n{second}\n"), format!("{first}\r\n {second}"), encoded.clone()] {
             assert_eq!(decode(&text).unwrap().as_slice(), [7; 64], "{text}");
@@ -87,7 +87,7 @@ mod tests {
     /// The example of standardwebhooks.com.
     #[test]
     fn webhooks_are_signed_as_the_standard_says() {
-        let secret = BASE64_STANDARD.decode("MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
+        let secret = Base64::decode_vec("MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         let signed = signature(&secret, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
         assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
     }

@@ -3,11 +3,12 @@
 use super::url::WebhookUrl;
 use crate::chain::watch::Declined;
 use crate::chain::watch::signature::{Secret, signature};
+use crate::locks::locked;
 use crate::system::{ProxyChoice, Sender, tls_error, tls_for};
 use crate::text::printable;
 use rustls::AlertDescription;
 use serde_json::Value;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ureq::http::header::{DATE, RETRY_AFTER};
 use ureq::http::{HeaderMap, Response};
@@ -45,7 +46,7 @@ impl Webhook {
 
     pub async fn deliver(&self, id: &str, payment: &Value) -> Result<(), Declined> {
         // Sleeping here would count as the receiver's time, by which the watcher delays retries.
-        let pause = self.paused_until().map(|end| end.saturating_duration_since(Instant::now()));
+        let pause = locked(&self.paused_until).map(|end| end.saturating_duration_since(Instant::now()));
         if let Some(pause) = pause.filter(|pause| !pause.is_zero()) {
             let reason = format!("{} asked for a pause, which ends in {} s", self.url.shown, seconds(pause));
             return Err(Declined::Unavailable(reason));
@@ -78,10 +79,6 @@ impl Webhook {
         }
     }
 
-    fn paused_until(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn classify_answer(&self, response: &Response<Body>) -> Result<(), Declined> {
         let status = response.status();
         if status.is_success() {
@@ -94,7 +91,7 @@ impl Webhook {
         let Some(pause) = retry_after(response.headers(), SystemTime::now()) else {
             return Err(Declined::Unavailable(reason));
         };
-        let mut paused_until = self.paused_until();
+        let mut paused_until = locked(&self.paused_until);
         *paused_until = paused_until.max(Some(Instant::now() + pause));
         Err(Declined::Unavailable(format!("{reason} with Retry-After, so the next request waits {} s", seconds(pause))))
     }

@@ -12,6 +12,7 @@ use serde_json::json;
 #[cfg(not(target_family = "wasm"))]
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::Transaction;
@@ -23,7 +24,7 @@ pub(crate) const BORROWED: &str = "borrowed";
 const PARTS: &str = ".parts";
 const FORGOTTEN: &str = ".forgotten";
 const TRIED: &str = ".tried";
-const NAMED_ROWS: &str = "named-rows";
+pub(super) const NAMED_ROWS: &str = "named-rows";
 const PUBLISHED: &str = "published";
 
 /// The entry of a transaction that has used an id.
@@ -123,8 +124,10 @@ impl Journal {
 
     /// Notes that a command has tried an id, so that cancelling it is no typing mistake.
     pub(crate) async fn note_try(&self, id: &str) {
-        // Without the note, a cancellation only asks once more.
-        let _ = self.note(&(id_name(id) + TRIED), "").await;
+        let mut entries = Entries::new();
+        done(&mut entries, &(id_name(id) + TRIED), "");
+        // Without the note, a cancellation only asks once more. The call has failed, and its time may be up.
+        let _ = self.log.stage(entries, Vec::new()).commit_within(Duration::ZERO).await;
     }
 
     /// Notes that a list names its rows' ids. Only their coins tell other payments of those, so a wallet that has come

@@ -6,8 +6,8 @@
 use super::log::{Entries, Log, State, below};
 use super::record::{OPEN, Slot};
 use super::{Journal, Open, Record};
-use crate::chain::locked;
 use crate::host::{CLAIM_INTERVAL, Claim, Stopwatch};
+use crate::locks::{Place, locked};
 use crate::{Error, Remedy};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,16 +33,27 @@ pub(super) async fn free_slot(log: &Arc<Log>) -> Result<Slot, Error> {
     }
 }
 
-/// Returns the records in a log with their slots. Those on which this process works are left out unless `all` are wanted.
-fn stored(state: &State, is_foreign: bool, all: bool) -> Vec<(usize, Record)> {
-    let mut records = Vec::new();
-    for (slot, text) in below(&state.entries, OPEN) {
-        if let Ok(number) = slot.parse::<u32>().map(|number| number as usize)
-            && (all || !state.is_running(number))
-        {
-            records.push((number, Record::new(is_foreign, text)));
-        }
+/// Returns the slots of a log that have a record, with its text.
+fn stored(state: &State) -> impl Iterator<Item = (usize, &str)> {
+    below(&state.entries, OPEN).filter_map(|(slot, text)| Some((slot.parse::<u32>().ok()? as usize, text)))
+}
+
+/// Returns the slots with a record on which this process does not work.
+fn stored_slots(state: &State) -> Vec<usize> {
+    stored(state).map(|(number, _)| number).filter(|number| !state.is_running(*number)).collect()
+}
+
+/// Returns the records in a log. Each gets its slot if that is among the claimed ones.
+fn records_in(log: &Log, is_foreign: bool, mut claimed: Vec<Slot>) -> Vec<Record> {
+    let state = log.state();
+    let mut records = Vec::from_iter(state.running.iter().flatten().map(Record::as_running));
+    for (number, text) in stored(&state).filter(|(number, _)| !state.is_running(*number)) {
+        let mut record = Record::new(is_foreign, text);
+        record.slot = claimed.iter().position(|slot| slot.number == number).map(|at| claimed.swap_remove(at));
+        records.push(record);
     }
+    // The slots that are left need the state to release themselves.
+    drop(state);
     records
 }
 
@@ -66,9 +77,10 @@ async fn read_files(log: &Arc<Log>, is_foreign: bool, is_locked: bool, records: 
         if record.latest().is_some() {
             log.refresh().await?;
             // The log has the record too if a move was interrupted, or a report never got there.
-            let all = stored(&log.state(), is_foreign, true);
-            let number = match all.iter().find(|(_, other)| other.is_version_of(&record)) {
-                Some((number, _)) => *number,
+            let is_version = |(_, text): &(usize, &str)| Record::new(is_foreign, text).is_version_of(&record);
+            let known = stored(&log.state()).find(is_version).map(|(number, _)| number);
+            let number = match known {
+                Some(number) => number,
                 None => free_slot(log).await?.number,
             };
             let mut entries = Entries::new();
@@ -88,68 +100,67 @@ impl Journal {
 
     /// Locks as [`lock`](Self::lock) does, but fails with [`Error::Busy`] after `time_limit`.
     pub(crate) async fn lock_within(&self, time_limit: Duration) -> Result<Open<'_>, Error> {
-        Box::pin(self.open(Some(time_limit))).await
+        Box::pin(async {
+            let host = self.host();
+            let watch = Stopwatch::start(host);
+            let turn = self.turns.turn_within(host, time_limit).await.ok_or(Error::Busy)?;
+            let mut open = self.unread(Some(turn)).await?;
+            let mut locked = Vec::new();
+            while !self.try_lock(&mut open, &mut locked).await? {
+                open.locks.clear();
+                locked.clear();
+                if watch.elapsed() >= time_limit {
+                    return Err(Error::Busy);
+                }
+                host.sleep(CLAIM_INTERVAL).await;
+            }
+            for (log, is_foreign) in &locked {
+                read_files(log, *is_foreign, true, &mut open.records).await?;
+                let mut slots = Vec::new();
+                let others = stored_slots(&log.state());
+                for number in others {
+                    slots.extend(Slot::claim(log, number).await?);
+                }
+                // The log is read after the claims, to notice that an owner has just finished its record.
+                if !slots.is_empty() {
+                    log.refresh().await?;
+                }
+                for record in records_in(log, *is_foreign, slots) {
+                    if record.facts.reported && record.facts.proof.is_some() && !record.is_running() {
+                        self.remove(record).await?;
+                    } else {
+                        open.records.push(record);
+                    }
+                }
+            }
+            Ok(open)
+        })
+        .await
     }
 
     /// Reads the journal without its lock. No record is claimed, since a retry would take that for a running payment,
     /// and begin a second one. So all of them seem to be running.
     pub(crate) async fn peek(&self) -> Result<Open<'_>, Error> {
-        Box::pin(self.open(None)).await
+        Box::pin(async {
+            let mut open = self.unread(None).await?;
+            for (log, is_foreign) in &open.logs {
+                read_files(log, *is_foreign, false, &mut open.records).await?;
+                log.refresh().await?;
+                open.records.extend(records_in(log, *is_foreign, Vec::new()));
+            }
+            Ok(open)
+        })
+        .await
     }
 
-    /// Reads the journal, under its lock if a time limit for that is given.
-    async fn open(&self, time_limit: Option<Duration>) -> Result<Open<'_>, Error> {
-        let host = self.host();
-        let watch = Stopwatch::start(host);
-        let turn = match time_limit {
-            Some(time_limit) => Some(self.turns.turn_within(host, time_limit).await.ok_or(Error::Busy)?),
-            None => None,
-        };
-        let mut open = Open { records: Vec::new(), journal: self, logs: Vec::new(), locks: Vec::new(), _turn: turn };
+    /// Returns the journal with its logs, and no records yet.
+    async fn unread<'a>(&'a self, turn: Option<Place<'a>>) -> Result<Open<'a>, Error> {
+        let mut logs = Vec::new();
         for (directory, is_foreign) in self.directories().await? {
-            let log =
-                if open.logs.is_empty() { Arc::clone(&self.log) } else { Log::new(self.client.clone(), directory) };
-            open.logs.push((log, is_foreign));
+            let log = if logs.is_empty() { Arc::clone(&self.log) } else { Log::new(self.client.clone(), directory) };
+            logs.push((log, is_foreign));
         }
-        let mut locked = Vec::new();
-        while let Some(time_limit) = time_limit
-            && !self.try_lock(&mut open, &mut locked).await?
-        {
-            open.locks.clear();
-            locked.clear();
-            if watch.elapsed() >= time_limit {
-                return Err(Error::Busy);
-            }
-            host.sleep(CLAIM_INTERVAL).await;
-        }
-        for (log, is_foreign) in if time_limit.is_some() { &locked } else { &open.logs } {
-            read_files(log, *is_foreign, time_limit.is_some(), &mut open.records).await?;
-            let mut slots = Vec::new();
-            if time_limit.is_some() {
-                let others = stored(&log.state(), *is_foreign, false);
-                for (number, _) in others {
-                    slots.extend(Slot::claim(log, number).await?);
-                }
-            }
-            // The log is read after the claims, to notice that an owner has just finished its record.
-            if time_limit.is_none() || !slots.is_empty() {
-                log.refresh().await?;
-            }
-            let others = {
-                let state = log.state();
-                open.records.extend(state.running.iter().flatten().map(Record::as_running));
-                stored(&state, *is_foreign, false)
-            };
-            for (number, mut record) in others {
-                record.slot = slots.iter().position(|slot| slot.number == number).map(|at| slots.swap_remove(at));
-                if record.facts.reported && record.facts.proof.is_some() && !record.is_running() {
-                    self.remove(record).await?;
-                } else {
-                    open.records.push(record);
-                }
-            }
-        }
-        Ok(open)
+        Ok(Open { records: Vec::new(), journal: self, logs, locks: Vec::new(), _turn: turn })
     }
 
     /// Takes the lock of this journal and of all others that have records, and lists those in `locked`. Returns whether it
@@ -174,7 +185,7 @@ impl Journal {
                     let lock = Arc::<dyn Claim>::from(lock);
                     log.refresh().await?;
                     if is_own {
-                        *crate::chain::locked(&self.lock) = Some((Arc::downgrade(&lock), 0));
+                        *crate::locks::locked(&self.lock) = Some((Arc::downgrade(&lock), 0));
                     }
                     lock
                 }

@@ -1,6 +1,7 @@
 //! Stores the entries of a journal in a write-ahead log with group commit.
 //!
-//! A file for each entry would cost two syncs each. So a change of any number of entries is one line of JSON, which maps
+//! A file for each entry would cost two syncs each, and a browser's module has no room for a database engine.
+//! So a change of any number of entries is one line of JSON, which maps
 //! their names to their texts, or to `null` for a removal. The changes that wait at the same time share a line and its
 //! sync. Every process follows the log, and a writer claims it only while it appends, never during a call to a node.
 //!
@@ -21,13 +22,14 @@
 //! - A torn line was never acted on, and the next writer puts `{}` after it. Any other unreadable line is damage, and so
 //!   is a lost file: neither may pass for "not paid".
 
+use super::ids::NAMED_ROWS;
 use super::record::{OPEN, Record};
 use super::{damaged, index};
-use crate::chain::locked;
 use crate::host::{CLAIM_INTERVAL, Claim, Host, Stopwatch, lock};
-use crate::payments::queue::Queue;
+use crate::locks::{Queue, locked};
 use crate::{Client, Error, json};
 use serde_json::Value;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -37,8 +39,8 @@ use std::time::Duration;
 const LOG_BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 128 << 10 };
 /// Number of known bytes that are read again with the end of a log. They reach back to some hash.
 const OVERLAP_BYTES: usize = 256;
-/// Longest wait for another writer, which may have been stopped in the middle of its line.
-const WRITER_WAIT: Duration = Duration::from_secs(30);
+/// Range of the wait for another writer, which needs the time of a sync, or has been stopped in the middle of its line.
+const WRITER_WAIT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(30);
 /// Start of the names of the entries that are kept for ever.
 pub(super) const DONE: &str = "done/";
 /// Start of the names in `open/` that keep older versions away.
@@ -72,6 +74,8 @@ pub(super) struct State {
     staged: Vec<Weak<Change>>,
     /// The last full log that was read. Consecutive searches often need the same one.
     full: Option<(u64, Arc<Entries>)>,
+    /// Whether the index has shown that no full log has [`NAMED_ROWS`], for which every payment with an id asks.
+    lacks_named_rows: bool,
 }
 
 impl State {
@@ -118,24 +122,32 @@ pub(super) fn below<'a>(entries: &'a Entries, prefix: &'a str) -> impl Iterator<
 }
 
 impl Change {
+    /// Returns whether a writer has made the changes durable.
+    pub(crate) fn is_saved(&self) -> bool {
+        self.is_saved.load(Ordering::Relaxed)
+    }
+
     /// Returns once the changes are durable.
-    pub(crate) async fn commit(&self) -> Result<(), Error> {
+    pub(crate) fn commit(&self) -> impl Future<Output = Result<(), Error>> {
+        self.commit_within(*WRITER_WAIT.end())
+    }
+
+    /// Commits, but fails with [`Error::Busy`] if another process writes for about `time_limit`.
+    pub(crate) async fn commit_within(&self, time_limit: Duration) -> Result<(), Error> {
         let log = &self.log;
         let watch = Stopwatch::start(log.host());
-        loop {
+        while !self.is_saved() {
             let turn = log.turns.turn().await;
-            if self.is_saved.load(Ordering::Relaxed) {
-                return Ok(());
-            }
-            if Box::pin(log.append()).await? {
+            if self.is_saved() || Box::pin(log.append()).await? {
                 continue;
             }
             drop(turn);
-            if watch.elapsed() > WRITER_WAIT {
+            if watch.elapsed() > time_limit.max(*WRITER_WAIT.start()).min(*WRITER_WAIT.end()) {
                 return Err(Error::Busy);
             }
             log.host().sleep(CLAIM_INTERVAL).await;
         }
+        Ok(())
     }
 }
 
@@ -210,6 +222,7 @@ impl Log {
                 state.text.clear();
                 state.entries.clear();
                 state.full = None;
+                state.lacks_named_rows = false;
             }
             state.text.len()
         };
@@ -246,9 +259,7 @@ impl Log {
             Some(claim) => {
                 let (changes, appended) = {
                     let mut state = self.state();
-                    state
-                        .staged
-                        .retain(|change| change.upgrade().is_some_and(|it| !it.is_saved.load(Ordering::Relaxed)));
+                    state.staged.retain(|change| change.upgrade().is_some_and(|it| !it.is_saved()));
                     let changes = Vec::from_iter(state.staged.iter().filter_map(Weak::upgrade));
                     let mut all = Entries::new();
                     changes.iter().for_each(|change| all.extend(change.entries.clone()));
@@ -337,22 +348,39 @@ impl Log {
         Ok(entries)
     }
 
+    /// Shows `visit` the current log, and then the full ones that may have a name in `done/`, newest first, until it
+    /// returns `true`.
+    async fn search(&self, name: &str, visit: &mut (dyn FnMut(&Entries) -> bool + Send)) -> Result<(), Error> {
+        let current = {
+            let state = self.state();
+            if visit(&state.entries) || state.number == 0 || state.lacks_named_rows && name == NAMED_ROWS {
+                return Ok(());
+            }
+            state.number
+        };
+        let numbers = index::find(self.host(), &self.logs(), name).await?;
+        if numbers.is_empty() && name == NAMED_ROWS {
+            let mut state = self.state();
+            state.lacks_named_rows = state.number == current;
+        }
+        for number in numbers {
+            // A writer that was killed may have added the current log to the index.
+            if number < current && visit(&*self.full(number).await?) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the text of an entry in `done/`, as of the last look at the log.
     pub(super) async fn read(&self, name: &str) -> Result<Option<String>, Error> {
         let path = format!("{DONE}{name}");
-        let text_in = |entries: &Entries| entries.get(&path).and_then(Value::as_str).map(str::to_owned);
-        let (current, mut found) = {
-            let state = self.state();
-            (state.number, text_in(&state.entries))
-        };
-        if found.is_none() && current > 0 {
-            for number in index::find(self.host(), &self.logs(), name).await? {
-                // A writer that was killed may have added the current log to the index.
-                if found.is_none() && number < current {
-                    found = text_in(&*self.full(number).await?);
-                }
-            }
-        }
+        let mut found = None;
+        self.search(name, &mut |entries| {
+            found = entries.get(&path).and_then(Value::as_str).map(str::to_owned);
+            found.is_some()
+        })
+        .await?;
         if found.is_some() { Ok(found) } else { self.host().read(self.directory.join(path)).await }
     }
 
@@ -360,21 +388,11 @@ impl Log {
     pub(super) async fn list(&self, name: &str) -> Result<Entries, Error> {
         let prefix = format!("{DONE}{name}/");
         let mut listed = Entries::new();
-        let mut add = |entries: &Entries| {
+        self.search(name, &mut |entries| {
             below(entries, &prefix).for_each(|(name, text)| _ = listed.entry(name).or_insert(text.into()));
-        };
-        let current = {
-            let state = self.state();
-            add(&state.entries);
-            state.number
-        };
-        if current > 0 {
-            for number in index::find(self.host(), &self.logs(), name).await? {
-                if number < current {
-                    add(&*self.full(number).await?);
-                }
-            }
-        }
+            false
+        })
+        .await?;
         let directory = self.directory.join(DONE).join(name);
         // Hidden files are left by a kill during an atomic write.
         for name in self.host().list(directory.clone()).await?.into_iter().filter(|name| !name.starts_with('.')) {

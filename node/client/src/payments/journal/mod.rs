@@ -53,7 +53,7 @@ pub(crate) use record::{Record, Stage};
 use crate::chain::sending::is_cancellation;
 use crate::error::PAID_CONTENT;
 use crate::host::{Claim, Host};
-use crate::payments::queue::{Place, Queue};
+use crate::locks::{Place, Queue};
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Client, Error, Paid};
 use log::{DONE, Log};

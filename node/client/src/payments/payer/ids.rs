@@ -12,6 +12,8 @@
 //!
 //! The journal is asked first, since it keeps receipts that nodes prune, and ids that were paid without coins.
 //! [`old_ids`](super::old_ids) has the rule for those.
+//!
+//! A spent coin keeps a row in the ledger for ever, so the ids that the wallet page makes up get none.
 
 use super::regime::Regime;
 use super::step::{Run, Step, unfinished};
@@ -19,6 +21,7 @@ use super::wallet::Wallet;
 use crate::chain::ids::IdUse;
 use crate::chain::sending::{defeats, is_cancellation};
 use crate::keys::{IdKey, PUBLISHED, has_id_coin, id_coins};
+use crate::locks::locked;
 use crate::networks::RELAUNCH_SEPARATOR;
 use crate::payments::journal::{IdPayment, Open, Record};
 use crate::payments::order::Kind;
@@ -27,7 +30,7 @@ use crate::text::in_quotes;
 use crate::{Error, Order, Paid, Remedy};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, TransactionBody};
 
@@ -92,7 +95,7 @@ impl Wallet {
 
     /// Advances the regime, and returns it. A node that lags or lies cannot take it back.
     pub(crate) fn reach(&self, regime: Regime) -> Regime {
-        let mut known = self.regime.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = locked(&self.regime);
         *known = regime.max(*known);
         *known
     }

@@ -2,10 +2,11 @@
 
 use crate::host::Task;
 use crate::keys::{ACCOUNT, ADDRESSES_MAX, Draft, IdKey, Phrase};
+use crate::locks::locked;
 use crate::{Error, Remedy};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 
@@ -86,7 +87,7 @@ impl Keyring {
 
     /// Returns the keys, after deriving `count` of them if that is possible.
     fn derived(&self, count: usize) -> MutexGuard<'_, Derived> {
-        let mut derived = self.derived.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut derived = locked(&self.derived);
         let missing = derived.owners.len() as u32..count.min(ADDRESSES_MAX) as u32;
         if !missing.is_empty()
             && let Some((phrase, network)) = &self.phrase

@@ -3,7 +3,7 @@
 use super::earlier::{doubt_text, is_guarded_list, refuse_equal, refuse_repeat};
 use super::funding::{coins_of, is_anchor_busy, reserved};
 use super::stake::naming_attempt;
-use super::step::{Before, Run, Step, unfinished};
+use super::step::{Before, Prepared, Run, Step, unfinished};
 use super::wallet::Wallet;
 use crate::chain::sending::{is_cancellation, shares_coin};
 use crate::keys::format_time;
@@ -172,7 +172,8 @@ impl Wallet {
         // The new transaction may spend coins of an earlier payment that was left unfinished, which can then never
         // succeed. `has_others` says that such payments exist, so that their records are checked once this one is
         // final.
-        Ok(Step::Send { change, record, is_guess, is_repeated, has_others: open.records.iter().any(Record::is_idle) })
+        let has_others = open.records.iter().any(Record::is_idle);
+        Ok(Step::Send(change, Prepared { record, is_guess, is_repeated, has_others }))
     }
 
     /// Takes the record that the order repeats out of the journal, unless it is paid.

@@ -1,17 +1,18 @@
 //! Takes an order through its stages: prepare, sign, send, prove, report.
 
 use super::live::PayFailure;
-use super::step::{Observer, Offer, Run, Step, TURN_WAIT, Witness};
+use super::step::{Observer, Offer, Prepared, Run, Step, TURN_WAIT, Witness};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, defeats, is_cancellation, rejected};
 use crate::host::Stopwatch;
 use crate::keys::{BuildError, Draft, Remarks, SelectionError, fee_limit, has_id_coin, shares_id};
-use crate::payments::journal::{Open, Record, Stage};
+use crate::locks::Place;
+use crate::payments::journal::{Change, Open, Record, Stage};
 use crate::payments::order::Kind;
-use crate::payments::queue::Place;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid, Remedy};
 use futures::future::{Either, select};
+use std::sync::Arc;
 use std::time::Duration;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
@@ -233,19 +234,14 @@ impl Wallet {
                     Some(paid) => return Ok(End::Paid(paid)),
                     None => continue,
                 },
-                Step::Send { change, record, .. } if run.is_draft => {
+                Step::Send(change, Prepared { record, .. }) if run.is_draft => {
                     change.commit().await?;
                     return record.latest().cloned().map(End::Draft).ok_or_else(no_attempt);
                 }
-                Step::Send { change, record, is_guess, is_repeated, has_others } => {
+                Step::Send(change, prepared) => {
                     let turn = run.takes_last_coins.then_some(turn);
-                    if turn.is_none() {
-                        self.queue.turn_within(self.chain.host(), GROUP_WAIT).await;
-                    }
-                    change.commit().await?;
-                    // The change holds the journal's lock, which must not cover the request.
-                    drop(change);
-                    let sending = Box::pin(self.send(run, record, (is_guess, is_repeated, has_others), wait, observer));
+                    self.commit(change, turn.is_none(), time_left()).await?;
+                    let sending = Box::pin(self.send(run, prepared, wait, observer));
                     match self.keeping_turn(turn, sending).await? {
                         Ok(paid) => return Ok(End::Paid(paid)),
                         Err(obstacle) => obstacle,
@@ -281,6 +277,20 @@ impl Wallet {
         }
     }
 
+    /// Saves an attempt. If `may_wait`, the calls behind it decide theirs first, so that all share a sync and a request.
+    ///
+    /// It consumes the change, which holds the journal's lock. That must not cover the request.
+    async fn commit(&self, change: Arc<Change>, may_wait: bool, time_left: Duration) -> Result<(), Error> {
+        let host = self.chain.host();
+        // Only the first of a group waits for the clock. With a timer each, its calls would go on one by one.
+        // The wait for that first one is short, or the waits for a writer that has stopped would add up.
+        let _first = if may_wait { self.committers.turn_within(host, CHANGE_WAIT).await } else { None };
+        if may_wait && !change.is_saved() {
+            self.queue.turn_within(host, GROUP_WAIT).await;
+        }
+        change.commit_within(time_left).await
+    }
+
     /// Awaits `sending`, and passes the turn on when that ends or after [`CHANGE_WAIT`].
     async fn keeping_turn<T>(&self, turn: Option<Place<'_>>, sending: impl Future<Output = T> + Unpin) -> T {
         match select(sending, self.chain.host().sleep(CHANGE_WAIT)).await {
@@ -296,8 +306,7 @@ impl Wallet {
     async fn send(
         &self,
         run: &mut Run<'_>,
-        mut record: Record,
-        (is_guess, is_repeated, has_others): (bool, bool, bool),
+        Prepared { mut record, is_guess, is_repeated, has_others }: Prepared,
         wait: Duration,
         observer: &mut impl Observer,
     ) -> Result<Result<Paid, Error>, Error> {

@@ -3,8 +3,8 @@
 use super::step::{Offer, Run};
 use super::wallet::Wallet;
 use crate::Order;
-use crate::chain::locked;
 use crate::keys::Selection;
+use crate::locks::locked;
 use crate::payments::journal::{Open, Record};
 use std::sync::{Arc, Weak};
 use timecoin_protocol::amount::Amount;

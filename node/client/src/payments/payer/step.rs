@@ -195,24 +195,25 @@ impl Run<'_> {
     }
 }
 
+/// A record whose latest attempt is to be sent.
+pub(super) struct Prepared {
+    pub(super) record: Record,
+    /// Whether the attempt is a guess, which is not sent again once a node has failed or refused it.
+    pub(super) is_guess: bool,
+    /// Whether an earlier call signed this attempt, and may have shown its txid.
+    pub(super) is_repeated: bool,
+    /// Whether the attempt might defeat other records.
+    pub(super) has_others: bool,
+}
+
 /// The next thing to do for an order.
-#[cfg_attr(not(target_family = "wasm"), expect(clippy::large_enum_variant, reason = "only one exists at a time"))]
 pub(super) enum Step {
     /// The order's id was used before, with the order's result.
     Paid(Paid),
     /// An attempt of this record is final.
     Proved(Record, Paid),
     /// Commit the change, and then send the record's latest attempt.
-    Send {
-        change: Arc<Change>,
-        record: Record,
-        /// Whether the attempt is a guess, which is not sent again once a node has failed or refused it.
-        is_guess: bool,
-        /// Whether an earlier call signed this attempt, and may have shown its txid.
-        is_repeated: bool,
-        /// Whether the attempt might defeat other records.
-        has_others: bool,
-    },
+    Send(Arc<Change>, Prepared),
     /// Ask a node for coins.
     Look(Before),
     /// Search for further addresses.

@@ -6,8 +6,8 @@ use crate::chain::balance_cache::Recheck;
 use crate::chain::history::{paid_to, payers};
 use crate::chain::used_addresses::{BIRTH, Counter};
 use crate::keys::{Coin, Phrase, format_time};
+use crate::locks::Queue;
 use crate::payments::journal::Journal;
-use crate::payments::queue::Queue;
 use crate::rpc::Survey;
 use crate::{Address, Balance, Chain, Error, Order, Remedy};
 use std::path::Path;
@@ -26,7 +26,10 @@ pub struct Wallet {
     pub(super) keys: Keyring,
     pub(crate) counter: Counter,
     pub(crate) journal: Journal,
+    /// The calls that want to decide a payment.
     pub(super) queue: Queue,
+    /// The calls that have decided theirs, and wait until it is saved.
+    pub(super) committers: Queue,
     pub(super) clock: Clock,
     /// The ids of the payments for which calls are at work. Those without one are empty.
     pub(super) calls: Mutex<Vec<Weak<String>>>,
@@ -121,6 +124,7 @@ impl Wallet {
             chain,
             keys,
             queue: Queue::default(),
+            committers: Queue::default(),
             clock: Clock::default(),
             calls: Mutex::default(),
             regime: Mutex::new(Regime::Journal),

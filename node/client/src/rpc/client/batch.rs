@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// Maximum number of calls in one request, besides `getblockchaininfo`. Public endpoints take 100.
 const BATCH_CALLS_MAX: usize = 99;
 /// Maximum size of the calls in one request, in bytes. Public endpoints take 40 KiB.
-const BATCH_BYTES_MAX: usize = 39 * 1024;
+pub(super) const BATCH_BYTES_MAX: usize = 39 * 1024;
 /// Maximum number of requests in flight.
 const REQUESTS_MAX: usize = 4;
 /// The method that describes a node's chain.

@@ -6,12 +6,13 @@
 
 use super::{Answer, Backoff, Client, outcome, request};
 use crate::host::Reply;
+use crate::locks::locked;
 use crate::rpc::blocks::HEADERS;
 use crate::rpc::{CommittedHeader, Refusal};
 use crate::{Cause, Error, RpcFailure};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use timecoin_api::SignedHeader;
 use timecoin_protocol::trust::Checkpoint;
@@ -29,10 +30,6 @@ pub(crate) struct Required {
 }
 
 impl Required {
-    fn passed(&self) -> MutexGuard<'_, Option<(usize, Duration)>> {
-        self.passed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the checkpoint's header from a node's answer, or `None` if the node has pruned it.
     /// The error says why the node must not be used.
     fn check(&self, client: &Client, turn: usize, answer: Answer) -> Result<Option<CommittedHeader>, String> {
@@ -62,7 +59,7 @@ impl Required {
             }
             entry
         };
-        *self.passed() = Some((turn % client.node_count(), client.host.uptime() + CHECK_LIFETIME));
+        *locked(&self.passed) = Some((turn % client.node_count(), client.host.uptime() + CHECK_LIFETIME));
         Ok(entry)
     }
 }
@@ -88,7 +85,9 @@ impl Client {
     ) -> Result<Reply, RpcFailure> {
         let mut backoff = Backoff::new(self.host());
         let holds = |(node, expiry)| node == turn % self.node_count() && self.host.uptime() < expiry;
-        while let Some(required) = self.required.as_ref().filter(|required| !required.passed().is_some_and(holds)) {
+        while let Some(required) =
+            self.required.as_ref().filter(|required| !locked(&required.passed).is_some_and(holds))
+        {
             let question = request(0, HEADERS, &json!([required.checkpoint.height, 1]));
             let reply = self.post(turn, &question, has_alternative).await?;
             if reply.status != 200 {
@@ -109,7 +108,7 @@ impl Client {
             && !reply.as_ref().is_ok_and(|reply| matches!(reply.status, 200 | 429))
         {
             // The node may come back with other data.
-            *required.passed() = None;
+            *locked(&required.passed) = None;
         }
         reply
     }

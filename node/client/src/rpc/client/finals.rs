@@ -3,8 +3,9 @@
 //! A server may ask for the receipt of any txid that a stranger names, and must not wait for [nodes that
 //! lag](super::lag) each time. A payment that the client has proven itself is worth that wait.
 
+use crate::locks::locked;
 use crate::rpc::Presence;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use timecoin_protocol::hash::Txid;
 
 /// Number of final payments that a client remembers. It covers [`LAG_WAIT`](super::LAG_WAIT) at 800 payments a second.
@@ -15,12 +16,8 @@ const FINALS_MAX: usize = 4_000;
 pub(crate) struct RecentFinals(Mutex<Vec<Txid>>);
 
 impl RecentFinals {
-    fn txids(&self) -> MutexGuard<'_, Vec<Txid>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn note(&self, txid: Txid) {
-        let mut txids = self.txids();
+        let mut txids = locked(&self.0);
         if txids.len() == FINALS_MAX {
             txids.remove(0);
         }
@@ -29,6 +26,6 @@ impl RecentFinals {
 
     /// Returns whether a node that lacks this payment must be lagging.
     pub(crate) fn presence_of(&self, txid: Txid) -> Presence {
-        if self.txids().contains(&txid) { Presence::Expected } else { Presence::Possible }
+        if locked(&self.0).contains(&txid) { Presence::Expected } else { Presence::Possible }
     }
 }

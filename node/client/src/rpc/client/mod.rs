@@ -8,10 +8,12 @@ mod clock;
 #[cfg(target_family = "wasm")]
 mod finals;
 mod lag;
+mod sharing;
 
 pub(crate) use batch::View;
 pub(super) use batch::{Answer, Call, INFO};
 pub(crate) use lag::{Backoff, LAG_WAIT};
+pub(super) use sharing::waiting_params;
 
 use crate::host::{Host, Reply, Stopwatch};
 use crate::safeguard::{Safeguard, is_removed};
@@ -21,8 +23,8 @@ use futures::future::{Either, select};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 /// Timeout of a call, on top of any wait that the call requests.
@@ -56,6 +58,8 @@ pub struct Client {
     turns: Arc<AtomicUsize>,
     /// The network's time minus this machine's, in milliseconds.
     clock_correction_ms: Arc<AtomicI64>,
+    /// The request that further payments may join.
+    bundle: Arc<Mutex<Weak<sharing::Bundle>>>,
     /// The payments that this client or a clone has just seen final, at any node.
     #[cfg(target_family = "wasm")]
     pub(crate) finals: Arc<finals::RecentFinals>,
@@ -99,6 +103,7 @@ impl Client {
             urls: urls.into(),
             turns: Arc::default(),
             clock_correction_ms: Arc::default(),
+            bundle: Arc::default(),
             #[cfg(target_family = "wasm")]
             finals: Arc::default(),
             timeout: CALL_TIMEOUT,

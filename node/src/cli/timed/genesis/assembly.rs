@@ -111,12 +111,11 @@ fn duplicates(founders: &[(PathBuf, Founder)]) -> Vec<Problem> {
     let mut seen: BTreeMap<(&'static str, String), (usize, &Path)> = BTreeMap::new();
     let mut problems = Vec::new();
     for (at, (path, founder)) in founders.iter().enumerate() {
-        let mut address = founder.node.clone();
-        let peer = address.pop().filter(|part| matches!(part, Protocol::P2p(_)));
+        // The address need not be unique, since hidden founders may share a sentry.
+        let peer = founder.node.iter().last().filter(|part| matches!(part, Protocol::P2p(_)));
         let unique = [
             ("validator key", founder.validator.to_string()),
             ("peer id", peer.map(|part| part.to_string()).unwrap_or_default()),
-            ("node address", address.to_string()),
         ];
         // Report one problem per file, since a copy duplicates every value.
         let mut first = None;

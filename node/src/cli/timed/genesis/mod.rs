@@ -62,7 +62,7 @@ pub enum GenesisCommand {
 /// Arguments of `genesis join`.
 #[derive(Clone, Debug, Args)]
 pub struct JoinArgs {
-    /// Configuration file of the node.
+    /// Configuration file of the node [default: the variable TIMED_CONFIG].
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Name of the new network: lower-case letters, digits and hyphens.
@@ -305,6 +305,10 @@ impl BuildArgs {
         let mut warnings = warnings(rows.len(), &genesis.params);
         if self.faucet_funds().is_some_and(|funds| funds.units() <= BOND_UNITS_MIN) {
             warnings.push("the faucet has no money for a bond; give it some with --fund".to_owned());
+        }
+        let places: Vec<Multiaddr> = bootstrap.iter().map(|node| crate::network::split_peer(node.clone()).0).collect();
+        if let Some(shared) = places.iter().find(|place| places.iter().filter(|other| other == place).count() > 1) {
+            warnings.push(format!("several founders declare {shared}, which is right only if it is their sentry"));
         }
         warnings.extend(bootstrap.iter().find_map(|node| loopback_warning(genesis.network, node)));
         warnings.iter().for_each(|warning| output.note(warning));

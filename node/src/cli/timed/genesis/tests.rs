@@ -123,6 +123,14 @@ fn every_problem_is_named_with_its_files() {
     assert!(few.contains("bonds of 2 validators, a Testnet network needs at least 3"), "{few}");
 }
 
+/// Regression test: hidden founders who declared their common sentry were refused.
+#[test]
+fn founders_may_share_an_address() {
+    let shared =
+        [1, 2, 3].map(|number| sign(number, "riverside", &payout(NetworkKind::Testnet), "a.example.org", number));
+    assert_eq!(build(&shared, &terms()).unwrap().bootstrap.len(), 3);
+}
+
 #[test]
 fn the_start_time_is_the_genesis_time_unless_it_precedes_a_declaration() {
     let from =

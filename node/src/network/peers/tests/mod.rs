@@ -134,6 +134,20 @@ fn a_group_that_was_cut_off_notices_that_and_heals_n_18() {
     assert!(have_votes(&world, &group));
 }
 
+/// Regression test: a sole validator has no path, since it needs none, and so took itself for offline.
+#[test]
+fn a_sole_validator_with_a_peer_gives_up_one_that_has_left_n_18() {
+    let mut world = World::new(11, 1, PUBLIC);
+    let leaver = arrive(&mut world, 1, PUBLIC, &[0])[0];
+    world.run(5);
+    world.stop(leaver);
+    arrive(&mut world, 1, AT_HOME, &[0]);
+    let is_known = |world: &World| world.nodes[0].manager.book.candidates().any(|it| it.peer == world.id(leaver));
+    assert!(is_known(&world));
+    world.run(120);
+    assert!(!is_known(&world));
+}
+
 /// Regression test: with slow blocks, they were kept until TCP gave up.
 #[test]
 fn relays_that_answer_no_pings_are_replaced_within_seconds_n_36() {

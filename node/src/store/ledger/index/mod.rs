@@ -1,103 +1,98 @@
-//! Indexes whose keys arrive in random order, as a leveled LSM tree of redb tables (`STORE.md` D-34).
+//! Tables whose keys arrive in random order, as size-tiered LSM trees inside redb (`FORMATS.md` D-34).
 //!
-//! In a large copy-on-write B-tree, each random row costs a page of 4 kB. So an index has several *levels*, each a table
-//! with an eighth of the capacity of the one below. A checkpoint writes to a small level, where its rows share pages.
-//! A level that is too full passes a range of adjacent keys down, and those share pages too. Each such *merge* begins
-//! where the last one ended, which is where the level is densest.
+//! In a large copy-on-write B-tree, each random row costs a page of 4 kB. So a checkpoint writes the rows of an index as
+//! a new *run*: a table of its own, whose values are [`chunk`]s of sorted rows. A search asks the runs from the newest
+//! on, and their [`filter`]s spare it most of them. To keep the runs few, those of similar size are [`merge`]d, by the
+//! rule in [`manifest`].
 //!
 //! ```text
-//! checkpoint ─► history.2   ▒▒▒
-//!                            └─► history.1   ▒▒▒▒▒▒▒▒▒▒▒
-//!                                               └─► history   ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒
+//!          oldest                                            newest
+//! runs:    ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒   ▓▓▓ ◄─ ▒▒ ▒▒ ▒▒ ▒▒     ▒  ▒  ◄─ checkpoint
+//!                                     a merge under way
 //! ```
 //!
-//! Merges are part of the checkpoint's write, and move at most twice its rows out of each level. So they need no thread
-//! and no recovery of their own, and their time and disk space follow the load, not the size of the ledger.
+//! A merge *moves* rows, lowest keys first, so that each is in one place at every commit, and none needs room twice. It
+//! is a part of the checkpoints, each of which takes it a piece further. So it needs no thread and no recovery of its
+//! own, and the time and disk space of a checkpoint follow the load, not the size of the ledger.
 //!
-//! Level 0 is the table of layout version 10. The first new row raises the version of such a ledger.
+//! A run may also be a *plain* table, with one row in each value. The tables of earlier releases are the oldest runs, until
+//! a merge takes them. A table that needs no runs is an index that has only a plain one.
 //!
 //! # Invariants
 //!
 //! - A key never gets another value, and does not return after its removal.
-//! - A *tombstone*, which is an empty value in a table of variable width, hides the row in a lower level. Both vanish
-//!   when they meet. New rows never go below a level that has any, so a tombstone cannot overtake its row.
+//! - A *tombstone*, which is an empty value in a table of variable width, hides the row in an older run. Both vanish
+//!   when they meet.
+//! - A row counts as absent only if each run's intact filter or intact chunk lacks it. A chunk that cannot be read is
+//!   an error.
 
+mod batch;
+mod chunk;
+mod cursor;
+mod filter;
+mod manifest;
+mod merge;
+mod table;
 #[cfg(test)]
 mod tests;
 mod view;
 
-pub use view::{Order, View};
+pub use batch::{Batch, order, prefix};
+pub use view::View;
 
-use crate::store::database::schema::{LEDGER_VERSION, META, raise_version};
+use crate::store::database::schema::META;
 use crate::store::database::{STEP_ROWS, SteppedWrite};
-use redb::{ReadableTable, ReadableTableMetadata, Table, TableDefinition, TableHandle, Value, WriteTransaction};
-use std::cmp::Ordering;
-use std::ops::{Bound, Range};
+use manifest::{Count, Manifest};
+use redb::{ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle, Value, WriteTransaction};
+use std::ops::Bound;
+use table::WriteTable;
 
-/// Number of levels. It is part of the file format. With 200 million rows, the highest holds about one checkpoint.
-const LEVELS: u32 = 5;
-/// Factor between the capacities of two levels. A merge rewrites about half that many rows for each that it moves.
-const LEVEL_RATIO: u64 = 8;
-/// Number of rows that any level may hold. It is tiny, so that even the ledgers of tests use and merge all levels.
-const LEVEL_ROWS_MIN: u64 = 16;
-/// Number of adjacent rows that dirty no more pages than one random row, and so count as one in a step.
+/// Number of rows that each merge moves for each new one. A merge of four checkpoints then ends in one.
+const MERGED_PER_ROW: u64 = 5;
+/// Number of adjacent rows of a plain table that dirty no more pages than one random row, and so count as one in a step.
 const ADJACENT_ROWS: usize = 16;
 
-/// An index, given as its level 0. All levels have the same types.
+/// An index, given as its plain table.
 pub type Index<const N: usize, V> = TableDefinition<'static, &'static [u8; N], V>;
 
-/// Rows in memory, with their values in one buffer.
-#[derive(Debug, Default)]
-pub struct Batch<const N: usize> {
-    rows: Vec<([u8; N], Range<usize>)>,
-    values: Vec<u8>,
+/// The direction in which a range is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    Ascending,
+    Descending,
 }
 
-impl<const N: usize> Batch<N> {
-    /// Creates an empty batch with room for `rows` whose values have about `value_bytes` each.
-    pub fn with_capacity(rows: usize, value_bytes: usize) -> Self {
-        Self { rows: Vec::with_capacity(rows), values: Vec::with_capacity(rows * value_bytes) }
-    }
-
-    /// Adds a row, whose value is in redb's encoding.
-    pub fn push(&mut self, key: [u8; N], value: &[u8]) {
-        self.rows.push((key, self.values.len()..self.values.len() + value.len()));
-        self.values.extend_from_slice(value);
-    }
-
-    /// Returns the value of a key. The rows must have been pushed in order.
-    pub fn get(&self, key: &[u8; N]) -> Option<&[u8]> {
-        let at = self.rows.binary_search_by(|(other, _)| other.cmp(key)).ok()?;
-        self.rows.get(at).map(|(_, place)| self.value(place))
-    }
-
-    fn value(&self, place: &Range<usize>) -> &[u8] {
-        self.values.get(place.clone()).unwrap_or_default()
-    }
-}
-
-/// Returns the first bytes of a key as a number. Sorting compares these first, which nearly always
-/// decides, and spares it a call of `memcmp` or a pointer into another block's memory.
-pub fn prefix<const N: usize>(key: &[u8; N]) -> u64 {
-    key.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
-}
-
-/// Compares two keys, by their [`prefix`] first.
-pub fn order<const N: usize>(one: &[u8; N], other: &[u8; N]) -> Ordering {
-    prefix(one).cmp(&prefix(other)).then_with(|| one.cmp(other))
-}
-
-/// Returns the name of the index of which a table is a level, or the table's own.
+/// Returns the name of the index to which a table belongs, or the table's own.
 pub(crate) fn name_of(table: &str) -> &str {
     table.split_once('.').map_or(table, |(index, _)| index)
 }
 
-fn level_name(index: &str, level: u32) -> String {
-    if level == 0 { index.to_owned() } else { format!("{index}.{level}") }
+/// Returns the name of the table with the filters of an index, by the numbers of their runs.
+fn filters_name(index: &str) -> String {
+    format!("{index}.filters")
 }
 
 fn is_tombstone<V: Value>(value: &[u8]) -> bool {
     V::fixed_width().is_none() && value.is_empty()
+}
+
+/// Returns the runs of an index, and whether their list is stored.
+fn manifest_of<const N: usize, V: Value + 'static>(
+    transaction: &WriteTransaction,
+    index: Index<N, V>,
+) -> Result<(Manifest, bool), redb::Error> {
+    if let Some(stored) = Manifest::stored(&transaction.open_table(META)?, index.name())? {
+        return Ok((stored, true));
+    }
+    let tables: Vec<_> = transaction.list_tables()?.collect();
+    let rows_of = |name: &str| {
+        // Opening a missing table would create it.
+        if !tables.iter().any(|table| table.name() == name) {
+            return Ok(None);
+        }
+        Ok(Some(transaction.open_table(TableDefinition::<&[u8; N], V>::new(name))?.len()?))
+    };
+    Ok((Manifest::of_plain_tables(index.name(), rows_of)?, false))
 }
 
 /// Adds rows and tombstones to an index, and does their share of the merges.
@@ -106,154 +101,132 @@ pub fn insert<const N: usize, V: Value + 'static>(
     index: Index<N, V>,
     mut batch: Batch<N>,
 ) -> Result<(), redb::Error> {
-    batch.rows.sort_unstable_by(|(one, _), (other, _)| order(one, other));
-    if batch.rows.is_empty() {
-        return put(write, index, 0, &batch);
+    if batch.is_empty() {
+        return Ok(());
     }
-    raise_version(write, LEDGER_VERSION)?;
-    let count = batch.rows.len() as u64;
-    let bottom_rows = write.open_table(index)?.len()?;
-    let capacity = |level| (bottom_rows / LEVEL_RATIO.pow(level)).max(LEVEL_ROWS_MIN);
-    // Choose the LSM level for the batch; level 0 is the bottom and the largest. Pass over empty levels that are too
-    // small for it, since they would at once merge it downwards. Never write a small batch straight to level 0, so that
-    // even tests with little data exercise merging.
-    let lowest = if batch.rows.len() > STEP_ROWS { 0 } else { 1 };
-    let mut top = LEVELS - 1;
-    while top > lowest && capacity(top) < count && open(write, index, top)?.is_empty()? {
-        top -= 1;
+    batch.sort();
+    let mut count = Count::default();
+    batch.rows(0..batch.len()).for_each(|(_, value)| count.add(is_tombstone::<V>(value)));
+    let (mut manifest, _) = manifest_of(write, index)?;
+    let run = manifest.push(count, Vec::new());
+    merge::extend(write, &run.table_name(index.name()), &batch)?;
+    drop(batch);
+    merge::finish(write, index, run)?;
+    manifest.begin_merge();
+    for (at, group) in manifest.groups.iter_mut().enumerate() {
+        merge::advance(write, index, group, at == 0, MERGED_PER_ROW * count.rows)?;
     }
-    put(write, index, top, &batch)?;
-    for level in (1..=top).rev() {
-        let rows = open(write, index, level)?.len()?;
-        if rows > capacity(level) {
-            // Merge twice as many rows as arrived, so that a level shrinks when pruning has lowered its capacity.
-            merge(write, index, level, rows.min(2 * count) as usize)?;
-        }
-    }
-    Ok(())
+    manifest.store(write, index.name())
 }
 
-/// Adds rows that are in order to a table whose keys only rise, and which so needs no other level. A cursor spares each
+/// Adds rows that are in order to a plain table whose keys only rise, and which so needs no runs. A cursor spares each
 /// row the search from the root.
 pub fn append<const N: usize, V: Value + 'static>(
     write: &mut SteppedWrite<'_>,
-    index: Index<N, V>,
+    table: TableDefinition<'_, &'static [u8; N], V>,
     batch: &Batch<N>,
 ) -> Result<(), redb::Error> {
-    let Some((first, _)) = batch.rows.first() else { return Ok(()) };
-    // Fall back to ordinary inserts unless the new keys are above all stored ones. Higher keys are left behind if an
-    // earlier release, which does not know this table, has reset the ledger to a lower height.
-    if write.open_table(index)?.last()?.is_some_and(|(last, _)| last.value() >= first) {
-        return put(write, index, 0, batch);
-    }
-    let runs: Vec<_> = batch.rows.chunks(ADJACENT_ROWS).collect();
-    write.in_steps(&runs, |step, runs| {
-        let mut table = step.open_table(index)?;
-        let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
-        for (key, place) in runs.iter().copied().flatten() {
-            end.insert_before(key, V::from_bytes(batch.value(place)))?;
+    // Higher keys are left behind if an earlier release, which does not know this table, has reset the ledger.
+    let is_rising = write.open_table(table)?.last()?.is_none_or(|(last, _)| Some(last.value()) < batch.key(0));
+    let firsts = Vec::from_iter((0..batch.len()).step_by(ADJACENT_ROWS));
+    write.in_steps(&firsts, |step, firsts| {
+        let mut table = step.open_table(table)?;
+        let mut rows = firsts.iter().flat_map(|first| batch.rows(*first..first + ADJACENT_ROWS));
+        if !is_rising {
+            return rows.try_for_each(|(key, value)| Ok(table.insert(key, V::from_bytes(value)).map(drop)?));
         }
+        let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
+        rows.try_for_each(|(key, value)| end.insert_before(key, V::from_bytes(value)))?;
         Ok(end.close()?)
     })
 }
 
-/// Removes rows from whichever level has them, without tombstones. That is cheap only for keys that lie close together.
+/// Removes rows from whichever runs have them, without tombstones. That is cheap only for keys that lie close together.
 pub(crate) fn erase<const N: usize, V: Value + 'static>(
     write: &mut SteppedWrite<'_>,
     index: Index<N, V>,
-    keys: &[[u8; N]],
+    mut keys: Vec<[u8; N]>,
 ) -> Result<(), redb::Error> {
-    for level in levels_of(write, index.name())? {
-        write.in_steps(keys, |step, keys| {
-            let mut table = open(step, index, level)?;
-            keys.iter().try_for_each(|key| Ok(table.remove(key).map(drop)?))
-        })?;
-    }
-    Ok(())
-}
-
-/// Deletes all levels of an index.
-pub fn delete<const N: usize, V: Value + 'static>(
-    transaction: &WriteTransaction,
-    index: Index<N, V>,
-) -> Result<(), redb::Error> {
-    for level in 0..LEVELS {
-        transaction.delete_table(TableDefinition::<&[u8; N], V>::new(&level_name(index.name(), level)))?;
-    }
-    Ok(())
-}
-
-/// Returns the levels whose tables exist. Opening another would create it.
-fn levels_of(transaction: &WriteTransaction, index: &str) -> Result<Vec<u32>, redb::Error> {
-    let tables: Vec<_> = transaction.list_tables()?.collect();
-    let exists = |name: String| tables.iter().any(|table| table.name() == name);
-    Ok((0..LEVELS).filter(|level| exists(level_name(index, *level))).collect())
-}
-
-fn open<const N: usize, V: Value + 'static>(
-    transaction: &WriteTransaction,
-    index: Index<N, V>,
-    level: u32,
-) -> Result<Table<'_, &'static [u8; N], V>, redb::Error> {
-    Ok(transaction.open_table(TableDefinition::new(&level_name(index.name(), level)))?)
-}
-
-/// Writes rows that are in order to one level.
-fn put<const N: usize, V: Value + 'static>(
-    write: &mut SteppedWrite<'_>,
-    index: Index<N, V>,
-    level: u32,
-    batch: &Batch<N>,
-) -> Result<(), redb::Error> {
-    write.in_steps(&batch.rows, |step, rows| {
-        let mut table = open(step, index, level)?;
-        for (key, place) in rows {
-            let value = batch.value(place);
-            let has_ended = is_tombstone::<V>(value) && (table.remove(key)?.is_some() || level == 0);
-            if !has_ended {
-                table.insert(key, V::from_bytes(value))?;
-            }
+    keys.sort_unstable_by(order);
+    let (mut manifest, is_stored) = manifest_of(write, index)?;
+    write.in_steps(&keys, |step, keys| {
+        for run in manifest.runs_mut().filter(|run| run.count.rows > 0) {
+            run.count.subtract(WriteTable::<N, V>::write(step, index.name(), *run)?.remove(keys)?);
         }
         Ok(())
-    })
+    })?;
+    // Plain tables without a manifest count their rows themselves, and their owners write to them directly.
+    if is_stored { manifest.store(write, index.name()) } else { Ok(()) }
 }
 
-/// Moves `count` rows of a level, which must have that many, to the one below.
-fn merge<const N: usize, V: Value + 'static>(
+/// A run that is written beside an index, in any number of transactions, and then replaces all its rows.
+pub struct Staged<const N: usize> {
+    index: Index<N, &'static [u8]>,
+    rows: u64,
+}
+
+impl<const N: usize> Staged<N> {
+    pub const fn new(index: Index<N, &'static [u8]>) -> Self {
+        Self { index, rows: 0 }
+    }
+
+    /// Returns the name of its table.
+    pub fn name(&self) -> String {
+        format!("next_{}", self.index.name())
+    }
+
+    /// Adds rows that are in order, and above all earlier ones.
+    pub fn extend(&mut self, transaction: &WriteTransaction, batch: &Batch<N>) -> Result<(), redb::Error> {
+        self.rows += batch.len() as u64;
+        table::append_chunks(transaction, &self.name(), batch, &chunk::divide(batch))
+    }
+
+    /// Makes it the only run of its index. It must have been extended, if only by nothing.
+    pub fn adopt(self, transaction: &WriteTransaction) -> Result<(), redb::Error> {
+        let name = self.index.name();
+        let (mut manifest, _) = manifest_of(transaction, self.index)?;
+        delete_tables(transaction, name)?;
+        manifest.groups.clear();
+        let run = manifest.push(Count { rows: self.rows, tombstones: 0 }, Vec::new());
+        rename(transaction, &self.name(), &run.table_name(name))?;
+        merge::finish(transaction, self.index, run)?;
+        manifest.store(transaction, name)
+    }
+}
+
+/// Replaces the runs of an index by one plain table, which earlier releases read. `view` must be up to date.
+pub fn flatten<const N: usize, V: Value + 'static>(
     write: &mut SteppedWrite<'_>,
-    index: Index<N, V>,
-    level: u32,
-    mut count: usize,
+    view: &View<N, V>,
+    progress: &dyn Fn(usize),
 ) -> Result<(), redb::Error> {
-    while count > 0 {
-        let batch = take(write, index, level, count.min(STEP_ROWS))?;
-        count -= batch.rows.len();
-        put(write, index, level - 1, &batch)?;
+    let name = view.index.name();
+    let flat = format!("flat_{name}");
+    let mut rows = view.all()?.peekable();
+    loop {
+        let mut batch = Batch::default();
+        for row in rows.by_ref().take(ADJACENT_ROWS * STEP_ROWS) {
+            let (key, cell) = row?;
+            batch.push(key, cell.bytes());
+        }
+        append::<N, V>(write, TableDefinition::new(&flat), &batch)?;
+        progress(batch.len());
+        if rows.peek().is_none() {
+            break;
+        }
     }
-    Ok(())
+    delete_tables(write, name)?;
+    write.open_table(META)?.remove(manifest::key_of(name).as_str())?;
+    rename(write, &flat, name)
 }
 
-/// Takes from one to `count` rows out of a level, starting after those that were last taken.
-fn take<const N: usize, V: Value + 'static>(
-    transaction: &WriteTransaction,
-    index: Index<N, V>,
-    level: u32,
-    count: usize,
-) -> Result<Batch<N>, redb::Error> {
-    let name = level_name(index.name(), level);
-    let mut table = open(transaction, index, level)?;
-    let mut meta = transaction.open_table(META)?;
-    let mut start = meta.get(name.as_str())?.and_then(|last| last.value().try_into().ok()).unwrap_or([0; N]);
-    if table.range::<&[u8; N]>(&start..)?.next().transpose()?.is_none() {
-        start = [0; N];
-    }
-    let mut batch = Batch::default();
-    for row in table.range::<&[u8; N]>(&start..)?.take(count) {
-        let (key, value) = row?;
-        batch.push(*key.value(), V::as_bytes(&value.value()).as_ref());
-    }
-    let (last, _) = batch.rows.last().ok_or_else(|| redb::Error::Corrupted(format!("its table {name} lacks rows")))?;
-    table.retain_in::<&[u8; N], _>(&start..=last, |_, _| false)?;
-    meta.insert(name.as_str(), last.as_slice())?;
-    Ok(batch)
+/// Deletes all runs of an index, and their filters.
+fn delete_tables(transaction: &WriteTransaction, index: &str) -> Result<(), redb::Error> {
+    let tables: Vec<_> = transaction.list_tables()?.filter(|table| name_of(table.name()) == index).collect();
+    tables.into_iter().try_for_each(|table| Ok(transaction.delete_table(table).map(drop)?))
+}
+
+fn rename(transaction: &WriteTransaction, from: &str, to: &str) -> Result<(), redb::Error> {
+    let [from, to] = [from, to].map(TableDefinition::<(), ()>::new);
+    Ok(transaction.rename_table(from, to)?)
 }

@@ -1,4 +1,4 @@
-//! Copies the chain of a running or stopped node into a directory (`STORE.md` D-31).
+//! Copies the chain of a running or stopped node into a directory (`FORMATS.md` D-31).
 //!
 //! A backup is a data directory that no node has run on. It has a ledger only if its blocks cannot
 //! rebuild one. Later runs add blocks, and never replace an intact one.

@@ -1,5 +1,5 @@
 //! Combined accidents with the files of a running validator: it signs nothing twice, and loses nothing without saying
-//! so (`STORE.md` D-32).
+//! so (`FORMATS.md` D-32).
 //!
 //! `ACCIDENT_SEEDS=0..300` chooses the drawn cases, and `ACCIDENT_PROGRAMS` a directory with another `timed`.
 #![cfg(target_os = "linux")]

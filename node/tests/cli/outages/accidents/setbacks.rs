@@ -1,5 +1,5 @@
 //! All validators go back to old copies of their files, while a follower has the later blocks (`SPEC.md` D-18,
-//! `STORE.md` D-33). None may sign then, and none may be kept from signing with its real files.
+//! `FORMATS.md` D-33). None may sign then, and none may be kept from signing with its real files.
 
 use super::check_drawn;
 use crate::outages::halts::Date;

@@ -26,7 +26,11 @@ fn an_archive_that_was_off_for_a_hundred_idle_epochs_catches_up_whole_d_24() {
     archive.await_height(validator.height());
     let info = &chain.ask("archive", &archive, "getblockchaininfo", json!([]))["result"];
     assert_eq!((&info["first_block"], &info["gaps"]), (&json!(1), &json!([])));
-    assert!(chain.network.status("node-1", &validator).contains(" s, to the start of the network."));
+    let status = chain.network.status("node-1", &validator);
+    assert!(
+        status.contains(" s, to the start of the network.\nBlocks use ") && status.contains(" kB of the 50 MB"),
+        "{status}"
+    );
     assert!(!archive.await_health("[+] history: the blocks reach back ").contains("archive:"));
 }
 

@@ -247,7 +247,7 @@ fn files_on_a_read_only_mount_are_verified_measured_and_exported() {
     assert!(chain.script(NAME, &mounted("timed db stats"), 0).contains("data/blocks, layout 14"));
     let export = run(&mut chain.shell(NAME, &mounted("timed snapshot export copy")));
     assert!(export.code == 0 || export.err.contains("the block closes an epoch"), "{}", export.err);
-    for verb in ["repair", "compact", "migrate", "prune --keep-epochs 12"] {
+    for verb in ["repair", "compact", "migrate", "downgrade", "prune --keep-epochs 12"] {
         assert!(chain.script(NAME, &mounted(&format!("timed db {verb}")), 4).contains("use a writable place"));
     }
 }

@@ -5,7 +5,7 @@
 pub mod disk;
 pub mod solo;
 
-use redb::{Key, ReadableTable, TableDefinition, Value, WriteTransaction};
+use redb::{ReadableTable, TableDefinition, TableHandle, Value, WriteTransaction};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use timecoin_node::store::{ChainReader, LedgerStore};
@@ -36,25 +36,45 @@ pub fn edit_database(file: &std::path::Path, change: impl FnOnce(&WriteTransacti
     transaction.commit().unwrap();
 }
 
-/// Turns a ledger into one of version 10, whose indexes are single tables. It must have no tombstone.
+/// Returns the rows of a chunk, as FORMATS.md describes it.
+fn rows_of_chunk<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = ([u8; N], Vec<u8>)> {
+    let number = |at: usize| usize::from(u16::from_le_bytes([bytes[at], bytes[at + 1]]));
+    let count = number(0);
+    let ends = 2 + count * N;
+    let values = &bytes[ends + 2 * (count - 1)..];
+    let ends = (0..count - 1).map(|row| number(ends + 2 * row));
+    let places = Vec::from_iter([0].into_iter().chain(ends).chain([values.len()]));
+    (0..count)
+        .map(move |row| (bytes[2 + row * N..][..N].try_into().unwrap(), values[places[row]..places[row + 1]].to_vec()))
+}
+
+/// Turns a ledger into one of version 10, whose indexes are single tables. Its plain tables must have no tombstone.
 pub fn flatten(ledger: &std::path::Path) {
-    fn merge<K: Key + 'static, V: Value + 'static>(transaction: &WriteTransaction, index: &str) {
-        let mut lowest = transaction.open_table(TableDefinition::<K, V>::new(index)).unwrap();
-        for name in (1..=4).map(|level| format!("{index}.{level}")) {
-            let level = transaction.open_table(TableDefinition::<K, V>::new(&name)).unwrap();
-            for (key, value) in level.iter().unwrap().map(Result::unwrap) {
-                lowest.insert(key.value(), value.value()).unwrap();
+    fn merge<const N: usize, V: Value + 'static>(transaction: &WriteTransaction, index: &str) {
+        let mut rows = Vec::new();
+        for table in Vec::from_iter(transaction.list_tables().unwrap()) {
+            let Some(suffix) = table.name().strip_prefix(&format!("{index}.")) else { continue };
+            if suffix != "filters" {
+                let run = transaction.open_table(TableDefinition::<&[u8; N], &[u8]>::new(table.name())).unwrap();
+                run.iter().unwrap().for_each(|chunk| rows.extend(rows_of_chunk::<N>(chunk.unwrap().1.value())));
             }
-            transaction.delete_table(level).unwrap();
+            transaction.delete_table(table).unwrap();
         }
+        let (tombstones, rows): (Vec<_>, Vec<_>) =
+            rows.into_iter().partition(|(_, value)| value.is_empty() && V::fixed_width().is_none());
+        let mut plain = transaction.open_table(TableDefinition::<&[u8; N], V>::new(index)).unwrap();
+        rows.iter().for_each(|(key, value)| drop(plain.insert(key, V::from_bytes(value)).unwrap()));
+        tombstones.iter().for_each(|(key, _)| drop(plain.remove(key).unwrap().unwrap()));
+        transaction.open_table(META).unwrap().remove(format!("{index}.runs").as_str()).unwrap();
     }
+    const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
     edit_database(ledger, |transaction| {
-        merge::<&[u8; 64], &[u8]>(transaction, "owner_utxos");
-        merge::<&[u8; 32], (u64, u32)>(transaction, "transactions");
-        merge::<&[u8; 32], &[u8; 32]>(transaction, "history");
-        merge::<&[u8; 32], ()>(transaction, "memos");
-        let mut meta = transaction.open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();
-        meta.insert("schema", 10_u32.to_le_bytes().as_slice()).unwrap();
+        merge::<36, &[u8]>(transaction, "utxos");
+        merge::<64, &[u8]>(transaction, "owner_utxos");
+        merge::<32, (u64, u32)>(transaction, "transactions");
+        merge::<32, &[u8; 32]>(transaction, "history");
+        merge::<32, ()>(transaction, "memos");
+        transaction.open_table(META).unwrap().insert("schema", 10_u32.to_le_bytes().as_slice()).unwrap();
     });
 }
 

@@ -1,7 +1,8 @@
 //! The claims that keep this validator from contradicting itself: locks (`SPEC.md` F-1), Commit
 //! votes (F-7) and promises (B-11). Only a block or the end of the epoch releases one.
 
-use super::{Entry, Pool};
+use super::table::paired;
+use super::{Entry, Pool, claimants};
 use crate::hash::Txid;
 use crate::mutation::{Mutation, is_broken};
 use crate::transaction::{OutPoint, Transaction};
@@ -22,7 +23,10 @@ impl Pool {
 
     /// Returns another payment that an input of `transaction` is locked to.
     pub(crate) fn locked_conflict(&self, transaction: &Transaction) -> Option<Txid> {
-        if is_broken(Mutation::VoteAgainstLock) { None } else { self.claimants(transaction, |coin| &coin.lock).next() }
+        if is_broken(Mutation::VoteAgainstLock) {
+            return None;
+        }
+        claimants(transaction, |input| self.coins.get(input).and_then(|coin| coin.lock)).next()
     }
 
     pub fn locks(&self) -> Vec<(OutPoint, Txid)> {
@@ -41,7 +45,7 @@ impl Pool {
 
     /// Returns the other spenders of the inputs of `transaction` that we voted Commit for.
     pub(crate) fn committed_conflicts(&self, transaction: &Transaction) -> impl Iterator<Item = Txid> {
-        self.claimants(transaction, |coin| &coin.commit)
+        claimants(transaction, |input| self.coins.get(input).and_then(|coin| coin.commit))
     }
 
     pub fn commits(&self) -> Vec<(Txid, Vec<OutPoint>)> {
@@ -62,20 +66,16 @@ impl Pool {
     }
 
     pub fn promise(&mut self, spends: &[(OutPoint, Txid)]) {
-        self.allowances.promises += spends.len();
-        for (outpoint, txid) in spends {
-            self.coins.update(outpoint, |coin| coin.promised.insert(*txid));
-        }
+        self.promised.extend(spends);
     }
 
     /// Returns whether a Commit vote for `transaction` would break a promise.
     pub(crate) fn breaks_promise(&self, transaction: &Transaction) -> bool {
-        self.claimants(transaction, |coin| &coin.promised).next().is_some()
+        claimants(transaction, |input| paired(&self.promised, *input)).next().is_some()
     }
 
     pub fn promises(&self) -> Vec<(OutPoint, Txid)> {
-        let coins = self.coins.select(|coin| (!coin.promised.is_empty()).then_some(&coin.promised));
-        coins.into_iter().flat_map(|(outpoint, txids)| txids.iter().map(move |txid| (outpoint, *txid))).collect()
+        self.promised.iter().copied().collect()
     }
 
     /// Removes a payment that a block has, and the locks on its inputs (B-14). A conflicting
@@ -99,7 +99,7 @@ impl Pool {
         self.payments.update(&txid, |payment| {
             self.listed -= usize::from(take(&mut payment.is_listed));
             payment.committed = None;
-            if payment.watched.is_some() {
+            if self.watched.contains_key(&txid) {
                 self.early_votes.add(txid, payment); // the votes may yet contradict others
             } else {
                 self.early_votes.remove(payment);
@@ -111,8 +111,7 @@ impl Pool {
 
     /// Ends the promises of a decided height, and its need for certificates.
     pub(crate) fn end_height(&mut self) {
-        self.coins.update_all(|coin| coin.promised.clear());
-        self.allowances.promises = 0;
+        self.promised.clear();
         for txid in take(&mut self.early_votes.needed) {
             self.payments.update(&txid, |payment| self.early_votes.add(txid, payment));
         }
@@ -122,11 +121,10 @@ impl Pool {
     pub(crate) fn end_epoch(&mut self) {
         self.forget_votes();
         self.coins.update_all(|coin| (coin.lock, coin.commit) = (None, None));
-        self.payments.update_all(|payment| {
-            (payment.committed, payment.is_listed, payment.is_forgone, payment.due) = (None, false, false, None);
-        });
+        self.payments.update_all(|payment| (payment.committed, payment.is_listed, payment.due) = (None, false, None));
         self.listed = 0;
-        (self.allowances.forgone, self.allowances.claims) = (0, 0);
+        self.allowances.claims = 0;
+        self.forgone.clear();
         self.due.clear();
     }
 }

@@ -2,17 +2,18 @@
 //!
 //! A payment's body, its votes and our claims on its coins arrive and end at different times: votes
 //! can overtake the body, and a lock outlives a payment that has lost. If each had a table of its own,
-//! every rule would have to keep them in step. So there are only two tables ([`rows`]), and a row
-//! exists for as long as any part of it does.
+//! every rule would have to keep them in step. So what nearly every payment has is in two tables ([`rows`]),
+//! and a row exists for as long as any part of it does. Conflicts, orphans and promises are rare. They have
+//! side tables, which keeps the rows small, and makes the usual question about them a look at an empty tree.
 //!
 //! ```text
-//! payments: txid ─► entry (if admitted), orphan, tally of votes, our Commit vote, ...
+//! payments: txid ─► entry (if admitted), tally of votes, our Commit vote, ...
 //!                     │ inputs                 ▲ by txid
 //!                     ▼                        │
-//! coins: outpoint ─► spenders, our lock, our Commit vote, our promises
+//! coins: outpoint ─► spender, our lock, our Commit vote
 //! ```
 //!
-//! All other fields of [`Pool`] index or count these rows. The pool decides nothing, and belongs to
+//! The pool decides nothing, and belongs to
 //! the engine's thread. Readers get a copy, which the node builds from events.
 //!
 //! # Invariants
@@ -46,10 +47,11 @@ use crate::hash::Txid;
 use crate::ledger::HEIGHT_UNCOMMITTED;
 use crate::transaction::{OutPoint, Transaction, Utxo};
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use outside::EarlyVotes;
-use rows::{Coin, Payment};
+use rows::{Coin, Orphan, Payment};
 use table::{Queue, Table};
 use usage::Allowances;
 
@@ -61,16 +63,26 @@ pub(in crate::engine) struct Pool {
     admitted: Queue,
     totals: Totals,
     due: BTreeSet<(Time, Txid)>,
-    orphans: Queue,
+    /// The admitted spenders of each coin that has several, the preferred one first (S-11).
+    contested: BTreeMap<OutPoint, Vec<Txid>>,
+    /// Uncertified spends in blocks that we prevoted at this height (B-11).
+    promised: BTreeSet<(OutPoint, Txid)>,
+    /// Payments that we voted for in this epoch, and that then left the pool without a block (D-17).
+    forgone: BTreeSet<Txid>,
+    orphans: BTreeMap<Txid, Orphan>,
+    orphan_order: Queue,
     /// Pairs of an unknown parent and an orphan that waits for it.
     awaited: BTreeSet<(Txid, Txid)>,
     early_votes: EarlyVotes,
-    losers: Queue,
-    watched: Queue,
+    /// For each loser, the conflicting payment that won (S-10).
+    winners: BTreeMap<Txid, Txid>,
+    loser_order: Queue,
+    /// The bodies of payments that have had a conflict, kept as evidence (X-3).
+    watched: BTreeMap<Txid, Arc<Transaction>>,
+    watched_order: Queue,
+    watched_spends: BTreeSet<(OutPoint, Txid)>,
     /// Number of payments that our seal would list.
     listed: usize,
-    /// Number of coins with more than one spender.
-    contested: usize,
     allowances: Unhashed<Allowances>,
 }
 
@@ -116,6 +128,14 @@ fn set<K: Ord>(index: &mut BTreeMap<K, Txid>, key: K, txid: Option<Txid>) {
     };
 }
 
+/// Returns the other payments that have a claim of one kind on an input of `transaction`.
+fn claimants<'a, I: IntoIterator<Item = Txid>>(
+    transaction: &'a Transaction,
+    claims: impl Fn(&'a OutPoint) -> I,
+) -> impl Iterator<Item = Txid> {
+    transaction.body.outpoints().flat_map(claims).filter(|other| *other != transaction.txid())
+}
+
 impl Pool {
     pub fn len(&self) -> usize {
         self.admitted.txids.len()
@@ -129,8 +149,8 @@ impl Pool {
         self.totals.finals
     }
 
-    pub const fn contested(&self) -> usize {
-        self.contested
+    pub fn contested(&self) -> usize {
+        self.contested.len()
     }
 
     /// Returns the number and the bytes of payments that this node or a quorum voted for.
@@ -199,31 +219,24 @@ impl Pool {
 
     /// Returns the admitted spenders of an output, the preferred one first.
     pub fn spenders(&self, outpoint: &OutPoint) -> &[Txid] {
-        self.coins.get(outpoint).map_or(&[], |coin| &coin.spenders)
-    }
-
-    /// Returns the other payments that have a claim of one kind on an input of `transaction`.
-    fn claimants<'a, I: IntoIterator<Item = &'a Txid>>(
-        &'a self,
-        transaction: &Transaction,
-        claim: fn(&'a Coin) -> I,
-    ) -> impl Iterator<Item = Txid> {
-        let coins = transaction.body.outpoints().filter_map(|input| self.coins.get(input));
-        coins.flat_map(claim).copied().filter(|other| *other != transaction.txid())
+        match self.contested.get(outpoint) {
+            Some(spenders) => spenders,
+            None => self.coins.get(outpoint).map_or(&[], |coin| coin.spender.as_slice()),
+        }
     }
 
     /// Returns the other admitted payments that spend an input of `transaction`.
     pub fn conflicts(&self, transaction: &Transaction) -> BTreeSet<Txid> {
         // Each step of each payment asks this, and the answer is nearly always empty.
-        if self.contested == 0 && self.contains(&transaction.txid()) {
+        if self.contested.is_empty() && self.contains(&transaction.txid()) {
             return BTreeSet::new();
         }
-        self.claimants(transaction, |coin| &coin.spenders).collect()
+        claimants(transaction, |input| self.spenders(input).iter().copied()).collect()
     }
 
     /// Returns a payment that is preferred over `txid` on one of its inputs (S-11).
     pub(crate) fn preferred_conflict(&self, txid: &Txid) -> Option<Txid> {
-        self.claimants(&self.get(txid)?.transaction, |coin| coin.spenders.first()).next()
+        claimants(&self.get(txid)?.transaction, |input| self.spenders(input).first().copied()).next()
     }
 
     pub fn is_preferred(&self, txid: &Txid) -> bool {
@@ -232,12 +245,12 @@ impl Pool {
 
     /// Makes `txid` the preferred spender of each of its inputs (S-11).
     pub fn prefer(&mut self, txid: &Txid) {
-        if self.contested == 0 {
+        if self.contested.is_empty() {
             return; // it is the only spender
         }
         let Some(Payment { entry: Some(entry), .. }) = self.payments.get(txid) else { return };
         for input in entry.transaction.body.outpoints() {
-            self.coins.update(input, |coin| coin.spenders.sort_by_key(|other| other != txid));
+            self.contested.entry(*input).and_modify(|spenders| spenders.sort_by_key(|other| other != txid));
         }
     }
 
@@ -247,9 +260,13 @@ impl Pool {
         self.take_orphan(&txid);
         entry.number = self.admitted.push(txid);
         for input in entry.transaction.body.outpoints() {
-            self.coins.update(input, |coin| {
-                coin.spenders.push(txid);
-                self.contested += usize::from(coin.spenders.len() == 2);
+            if let Some(spenders) = self.contested.get_mut(input) {
+                spenders.push(txid);
+                continue;
+            }
+            self.coins.update(input, |coin| match coin.spender.take() {
+                Some(first) => _ = self.contested.insert(*input, Vec::from([first, txid])),
+                None => coin.spender = Some(txid),
             });
         }
         for parent in &entry.parents {
@@ -298,10 +315,13 @@ impl Pool {
         self.totals.bytes -= entry.transaction.encoded_len();
         self.totals.inputs -= entry.transaction.body.inputs.len();
         for input in entry.transaction.body.outpoints() {
-            self.coins.update(input, |coin| {
-                self.contested -= usize::from(coin.spenders.len() == 2);
-                coin.spenders.retain(|other| other != txid);
-            });
+            let mut others = self.contested.remove(input).unwrap_or_default();
+            others.retain(|other| other != txid);
+            if others.len() > 1 {
+                self.contested.insert(*input, others);
+            } else {
+                self.coins.update(input, |coin| coin.spender = others.pop());
+            }
         }
         for relative in entry.parents.iter().chain(&entry.children) {
             self.edit(relative, |relative| relative.children.remove(txid) || relative.parents.remove(txid));

@@ -1,9 +1,9 @@
 //! State that a payment can have without being admitted: votes (`SPEC.md` F-3), an orphan's body
 //! (P-2), and the memory of conflicts (S-10, X-3). Each bound drops the oldest first.
 
-use super::Pool;
 use super::rows::{Orphan, Payment};
-use super::table::Queue;
+use super::table::{Queue, paired};
+use super::{Pool, claimants};
 use crate::bounds::{EARLY_TALLIES_MAX, EARLY_VOTES_MAX, LOSERS_MAX, OPPOSED_MAX, ORPHANS_MAX};
 use crate::engine::Time;
 use crate::engine::comparing::Unhashed;
@@ -12,7 +12,6 @@ use crate::hash::Txid;
 use crate::keys::Verified;
 use crate::transaction::Transaction;
 use crate::validator::ValidatorIndex;
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -128,88 +127,85 @@ impl Pool {
     }
 
     pub(crate) fn forgo(&mut self, txid: &Txid) {
-        let was_forgone = self.payments.update(txid, |payment| core::mem::replace(&mut payment.is_forgone, true));
-        self.allowances.forgone += usize::from(!was_forgone);
+        self.forgone.insert(*txid);
     }
 
     pub(crate) fn is_forgone(&self, txid: &Txid) -> bool {
-        self.payments.get(txid).is_some_and(|payment| payment.is_forgone)
+        self.forgone.contains(txid)
     }
 
     pub fn forgone(&self) -> Vec<Txid> {
-        self.payments.keys(|payment| payment.is_forgone)
+        self.forgone.iter().copied().collect()
     }
 
     pub(crate) fn note_loser(&mut self, txid: Txid, winner: Txid) {
-        if self.payments.update(&txid, |payment| payment.winner.replace(winner)).is_none() {
-            self.losers.push(txid);
+        if self.winners.insert(txid, winner).is_none() {
+            self.loser_order.push(txid);
         }
-        if let Some(oldest) = self.losers.pop_beyond(LOSERS_MAX) {
-            self.payments.update(&oldest, |payment| payment.winner = None);
+        if let Some(oldest) = self.loser_order.pop_beyond(LOSERS_MAX) {
+            self.winners.remove(&oldest);
         }
     }
 
     pub(crate) fn winner_over(&self, txid: &Txid) -> Option<Txid> {
-        self.payments.get(txid)?.winner
+        self.winners.get(txid).copied()
     }
 
     /// Keeps the body of a payment with a conflict, even after it has lost or entered a block.
     pub fn watch(&mut self, transaction: &Arc<Transaction>) {
         let txid = transaction.txid();
-        if self.payments.update(&txid, |payment| payment.watched.replace(Arc::clone(transaction))).is_none() {
-            self.watched.push(txid);
-            transaction.body.outpoints().for_each(|input| self.coins.update(input, |coin| coin.watched.push(txid)));
+        if self.watched.insert(txid, Arc::clone(transaction)).is_none() {
+            self.watched_order.push(txid);
+            self.watched_spends.extend(transaction.body.outpoints().map(|input| (*input, txid)));
         }
-        let Some(oldest) = self.watched.pop_beyond(OPPOSED_MAX) else { return };
-        let forgotten = self.payments.update(&oldest, |payment| payment.watched.take());
+        let Some(oldest) = self.watched_order.pop_beyond(OPPOSED_MAX) else { return };
+        let forgotten = self.watched.remove(&oldest);
         for input in forgotten.iter().flat_map(|transaction| transaction.body.outpoints()) {
-            self.coins.update(input, |coin| coin.watched.retain(|other| *other != oldest));
+            self.watched_spends.remove(&(*input, oldest));
         }
     }
 
     pub fn watched(&self, txid: &Txid) -> Option<&Transaction> {
-        self.payments.get(txid)?.watched.as_deref()
+        self.watched.get(txid).map(Arc::as_ref)
     }
 
     pub(crate) fn watched_conflicts(&self, transaction: &Transaction) -> BTreeSet<Txid> {
-        self.claimants(transaction, |coin| &coin.watched).collect()
+        claimants(transaction, |input| paired(&self.watched_spends, *input)).collect()
     }
 
     pub fn orphans(&self) -> usize {
-        self.awaited.len()
+        self.orphans.len()
     }
 
     pub fn missing_parent(&self, txid: &Txid) -> Option<Txid> {
-        Some(self.payments.get(txid)?.orphan.as_ref()?.parent)
+        Some(self.orphans.get(txid)?.parent)
     }
 
     /// Returns the oldest orphan and the time at which it expires.
     pub(crate) fn oldest_orphan(&self) -> Option<(Txid, Time)> {
-        let txid = self.orphans.oldest()?;
-        Some((txid, self.payments.get(&txid)?.orphan.as_ref()?.expires_at))
+        let txid = self.orphan_order.oldest()?;
+        Some((txid, self.orphans.get(&txid)?.expires_at))
     }
 
     pub(crate) fn add_orphan(&mut self, transaction: Verified<Transaction>, parent: Txid, expires_at: Time) {
         let txid = transaction.txid();
         self.take_orphan(&txid);
         self.awaited.insert((parent, txid));
-        let orphan = Orphan { transaction, parent, expires_at, number: self.orphans.push(txid) };
-        self.payments.update(&txid, |payment| payment.orphan = Some(Box::new(orphan)));
-        if let Some(oldest) = self.orphans.pop_beyond(ORPHANS_MAX) {
+        self.orphans.insert(txid, Orphan { transaction, parent, expires_at, number: self.orphan_order.push(txid) });
+        if let Some(oldest) = self.orphan_order.pop_beyond(ORPHANS_MAX) {
             self.take_orphan(&oldest);
         }
     }
 
     pub(crate) fn take_orphan(&mut self, txid: &Txid) -> Option<Verified<Transaction>> {
-        self.missing_parent(txid)?;
-        let orphan = self.payments.update(txid, |payment| payment.orphan.take())?;
-        self.orphans.txids.remove(&orphan.number);
+        let orphan = self.orphans.remove(txid)?;
+        self.orphan_order.txids.remove(&orphan.number);
         self.awaited.remove(&(orphan.parent, *txid));
         Some(orphan.transaction)
     }
 
     pub(crate) fn take_orphans_of(&mut self, parent: Txid) -> Vec<Verified<Transaction>> {
-        let pairs: Vec<_> = self.awaited.range((parent, Txid([0; 32]))..=(parent, Txid([255; 32]))).copied().collect();
-        pairs.iter().filter_map(|(_, child)| self.take_orphan(child)).collect()
+        let children: Vec<_> = paired(&self.awaited, parent).collect();
+        children.iter().filter_map(|child| self.take_orphan(child)).collect()
     }
 }

@@ -34,7 +34,7 @@ impl Pool {
         let outpoints: Vec<OutPoint> = inputs.iter().map(|input| input.outpoint).collect();
         let coins: Vec<_> = outpoints.iter().filter_map(|outpoint| self.coins.get(outpoint)).collect();
         for coin in coins {
-            black_box((coin.spenders.first().copied(), coin.lock, coin.commit));
+            black_box((coin.spender, coin.lock, coin.commit));
         }
     }
 
@@ -45,7 +45,7 @@ impl Pool {
         let rows: Vec<_> = txids.filter_map(|txid| self.payments.get(&txid)).collect();
         for row in &rows {
             let entry = row.entry.as_ref().map(|entry| (entry.stage, entry.transaction.encoded_len()));
-            black_box((entry, row.due, row.winner, row.watched.is_some(), row.orphan.is_some()));
+            black_box((entry, row.due, row.is_listed));
         }
         rows
     }

@@ -1,4 +1,4 @@
-//! The rows of the two tables: everything known about one payment, and about one coin.
+//! The rows of the two tables: the state that nearly every payment has, and nearly every coin.
 
 use super::table::Row;
 use crate::amount::Amount;
@@ -69,11 +69,10 @@ pub(super) struct Orphan {
     pub number: u64,
 }
 
-/// Everything known about one txid. Votes may precede the entry, and outlive it.
+/// The state of one txid. Votes may precede the entry, and outlive it.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Payment {
     pub entry: Option<Entry>,
-    pub orphan: Option<Box<Orphan>>,
     /// Time at which to vote for the payment or poll about it.
     pub due: Option<Time>,
     /// Votes of this epoch.
@@ -84,36 +83,24 @@ pub(super) struct Payment {
     pub committed: Option<Vec<OutPoint>>,
     /// Whether we voted Commit and no block has spent an input, so our seal lists it (E-4).
     pub is_listed: bool,
-    /// Whether we voted in this epoch and the payment then left the pool without a block (D-17).
-    pub is_forgone: bool,
-    /// The conflicting payment that won (S-10).
-    pub winner: Option<Txid>,
-    /// The body, kept as evidence if the payment ever had a conflict.
-    pub watched: Option<Arc<Transaction>>,
 }
 
 impl Row for Payment {
     fn is_blank(&self) -> bool {
-        let Self { entry, orphan, due, tally, early_position, committed, is_listed, is_forgone, winner, watched } =
-            self;
-        matches!((entry, orphan, due, winner, watched), (None, None, None, None, None))
-            && matches!((tally, early_position, committed, is_listed, is_forgone), (None, None, None, false, false))
+        let Self { entry, due, tally, early_position, committed, is_listed } = self;
+        matches!((entry, due, tally, early_position, committed, is_listed), (None, None, None, None, None, false))
     }
 }
 
-/// All claims on one output. They name payments by txid, because they outlive entries (F-1).
+/// The claims on one output. They name payments by txid, because they outlive entries (F-1).
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct Coin {
-    /// Admitted spenders, the preferred one first (S-11).
-    pub spenders: Vec<Txid>,
+    /// The admitted spender, if there is exactly one.
+    pub spender: Option<Txid>,
     /// The spender that we voted Prepare for in this epoch (F-1).
     pub lock: Option<Txid>,
     /// The spender that we voted Commit for in this epoch (F-7).
     pub commit: Option<Txid>,
-    /// Uncertified spenders in blocks that we prevoted at this height (B-11).
-    pub promised: BTreeSet<Txid>,
-    /// Spenders whose bodies are kept as evidence.
-    pub watched: Vec<Txid>,
 }
 
 impl Row for Coin {

@@ -97,5 +97,5 @@ fn the_oldest_watched_payment_is_forgotten_as_a_whole_x_3() {
     assert_eq!(pool.watched_conflicts(&middle), [left.txid(), right.txid()].into());
     pool.watch(&spend(&[2]));
     assert_eq!(pool.watched_conflicts(&middle), [right.txid()].into());
-    assert_eq!((pool.watched(&left.txid()), rows(&pool).0), (None, OPPOSED_MAX));
+    assert_eq!((pool.watched(&left.txid()), pool.watched.len()), (None, OPPOSED_MAX));
 }

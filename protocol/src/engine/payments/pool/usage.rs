@@ -54,12 +54,8 @@ pub(super) struct Allowances {
     /// Smallest size of the pool since the start. The journal may restore more than fits (D-12),
     /// but such a pool only shrinks.
     restored: Size,
-    /// Payments that we voted for in this epoch and that left the pool without a block (D-17).
-    pub forgone: usize,
     /// Locks and Commit claims of this epoch whose payment is not in the pool (F-1, F-7).
     pub claims: usize,
-    /// Promises of this height (B-11).
-    pub promises: usize,
 }
 
 impl Pool {
@@ -79,28 +75,25 @@ impl Pool {
 
     /// Returns usage and limits. The limit of each table is the present size of all parts that may
     /// hold its rows, so a row that no part would ever remove exceeds it.
-    pub fn usage(&self, tuning: &Tuning) -> [Usage; 11] {
+    pub fn usage(&self, tuning: &Tuning) -> [Usage; 12] {
         let size = self.size();
         let limit = Size::limit(tuning).merge(self.allowances.restored, usize::max);
         let early_votes = self.early_votes.queue.txids.len();
-        let watched = self.watched.txids.len();
-        let losers = self.losers.txids.len();
-        let Allowances { forgone, claims, promises, .. } = *self.allowances;
-        let votes = early_votes + self.early_votes.needed.len() + self.listed + forgone;
-        let payments = size.all + self.orphans() + self.due.len() + watched + losers + votes;
-        let bodies = self.watched.txids.values().filter_map(|txid| self.watched(txid));
-        let watched_inputs: usize = bodies.map(|transaction| transaction.body.inputs.len()).sum();
-        let coins = self.totals.inputs + watched_inputs + claims + promises;
+        let votes = early_votes + self.early_votes.needed.len() + self.listed + self.forgone.len();
+        let payments = size.all + self.due.len() + votes;
+        let coins = self.totals.inputs + self.allowances.claims;
+        let watched_inputs = self.watched.values().map(|transaction| transaction.body.inputs.len()).sum();
         [
             Usage::new("transactions in the pool", size.all, limit.all),
             Usage::new("transactions in the pool that are not final", size.unfinished, limit.unfinished),
             Usage::new("bytes in the pool", size.bytes, limit.bytes),
-            Usage::new("transactions that wait for a parent", self.orphans(), ORPHANS_MAX),
+            Usage::new("transactions that wait for a parent", self.awaited.len().max(self.orphans()), ORPHANS_MAX),
             Usage::new("own Commit votes for what is in no block", self.listed, SEAL_TXIDS_MAX),
-            Usage::new("payments with a conflict that are watched", watched, OPPOSED_MAX),
+            Usage::new("payments with a conflict that are watched", self.watched.len(), OPPOSED_MAX),
+            Usage::new("their inputs", self.watched_spends.len(), watched_inputs),
             Usage::new("transactions with votes that are not in the pool", early_votes, EARLY_TALLIES_MAX),
             Usage::new("votes in batches that these keep", self.early_votes.votes, EARLY_VOTES_MAX),
-            Usage::new("remembered losers of conflicts", losers, LOSERS_MAX),
+            Usage::new("remembered losers of conflicts", self.winners.len(), LOSERS_MAX),
             Usage::new("rows in the table of payments", self.payments.len(), payments),
             Usage::new("rows in the table of coins", self.coins.len(), coins),
         ]

@@ -51,6 +51,12 @@ fn migrating() {
 }
 
 #[test]
+fn downgrading_u_7() {
+    let done = "timed db stats | grep -q 'ledger.redb, layout 11'";
+    try_on(&short_chain(Layout::Table), Trial { starts_at_once: true, done, ..keeping_all("db downgrade") });
+}
+
+#[test]
 fn pruning_the_table() {
     try_on(&short_chain(Layout::Table), pruning(PRUNE));
 }
@@ -122,6 +128,14 @@ fn backing_up() {
     try_on(&chain, first);
     chain.script(NAME, &format!("rm -r backup; timed {PRUNE}"), 0);
     try_on(&chain, Trial { kept: 12 * EPOCH_BLOCKS, ..first });
+}
+
+#[test]
+fn the_backup_of_a_pruned_node_is_downgraded_like_the_node_u_7() {
+    let chain = short_chain(Layout::Table);
+    chain.script(NAME, &format!("timed {PRUNE} && timed db backup backup"), 0);
+    chain.script(NAME, "timed db downgrade --data-dir backup && timed db verify --data-dir backup", 0);
+    assert!(chain.script(NAME, "timed db stats --data-dir backup", 0).contains("ledger.redb, layout 11"));
 }
 
 #[test]

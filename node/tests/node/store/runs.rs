@@ -1,11 +1,11 @@
-//! Indexes in levels, and checkpoints in steps (`STORE.md` D-9, D-34).
+//! Tables as runs, and checkpoints in steps (`FORMATS.md` D-9, D-34).
 
 use crate::store::support::disk::Disk;
 use crate::store::support::solo::Stopped;
 use crate::store::support::{Chain, Choices, flatten};
 use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
 use std::path::Path;
-use timecoin_node::store::{Disks, Maintenance, Opened, Store};
+use timecoin_node::store::{Disks, Downgrade, Maintenance, Opened, Store, StoreFile};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 
 /// Adds a block to the model and to the layers.
@@ -16,7 +16,7 @@ fn grow(opened: &mut Opened, chain: &mut Chain, payments: usize) {
     opened.ledger.publish().unwrap();
 }
 
-/// Returns a ledger's version, and whether any index has a level above 0.
+/// Returns a ledger's version, and whether any index has more than a plain table.
 fn layout(ledger: &Path) -> (u8, bool) {
     let database = Database::open(ledger).unwrap();
     let read = database.begin_read().unwrap();
@@ -25,12 +25,12 @@ fn layout(ledger: &Path) -> (u8, bool) {
 }
 
 #[test]
-fn a_ledger_of_version_10_gets_levels_and_their_version_and_answers_the_same_d_34() {
+fn a_ledger_of_version_10_gets_runs_and_their_version_and_answers_the_same_d_34() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = dir.path().join("ledger.redb");
     let mut chain = Chain::new();
     drop(Store::open(dir.path(), &chain.genesis).unwrap());
-    assert_eq!(layout(&ledger), (11, false));
+    assert_eq!(layout(&ledger), (12, true));
     for _ in 0..2 {
         flatten(&ledger);
         assert_eq!(layout(&ledger), (10, false));
@@ -41,7 +41,69 @@ fn a_ledger_of_version_10_gets_levels_and_their_version_and_answers_the_same_d_3
             chain.assert_same(&opened.reader, &opened.ledger);
         }
         drop(opened);
-        assert_eq!(layout(&ledger), (11, true));
+        assert_eq!(layout(&ledger), (12, true));
+    }
+}
+
+#[test]
+fn a_downgrade_leaves_plain_tables_with_all_rows_at_any_stage_of_the_merges_u_7() {
+    for checkpoints in [0, 1, 5, 14] {
+        let dir = tempfile::tempdir().unwrap();
+        let ledger = dir.path().join("ledger.redb");
+        let mut chain = Chain::new();
+        let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
+        for payments in [40, 40, 40, 1, 3, 0, 2, 1, 20, 2, 2, 1, 9, 1].into_iter().take(checkpoints) {
+            grow(&mut opened, &mut chain, payments);
+            opened.ledger.checkpoint().unwrap();
+        }
+        drop(opened);
+        for expected in [Downgrade::Done, Downgrade::Needless] {
+            assert_eq!(Maintenance::of(dir.path(), None).unwrap().downgrade(&chain.genesis).unwrap(), expected);
+            // Regression test: the file kept the room of both layouts.
+            let (before, after) =
+                Maintenance::of(dir.path(), None).unwrap().compact(StoreFile::Ledger).unwrap().unwrap();
+            assert!(before <= after + after / 4, "{before} bytes instead of {after}");
+            assert_eq!(layout(&ledger), (11, false));
+        }
+        let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
+        chain.assert_same(&opened.reader, &opened.ledger);
+        grow(&mut opened, &mut chain, 5);
+        opened.ledger.checkpoint().unwrap();
+        chain.assert_same(&opened.reader, &opened.ledger);
+    }
+}
+
+/// Small checkpoints follow large ones, so that merges last for many.
+#[test]
+#[ignore = "in the full tier"]
+fn power_failures_during_merges_lose_and_revive_no_row_d_34() {
+    for seed in 0..6 {
+        let mut luck = Choices(seed);
+        let mut chain = Chain::new();
+        let mut disks = Disks { journal: Disk::default(), blocks: Disk::default(), ledger: Disk::default() };
+        let mut opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
+        let mut failures = 0;
+        for _ in 0..40 {
+            let before = chain.clone();
+            let most = if luck.below(5) == 0 { 200 } else { 6 };
+            let payments = luck.below(most);
+            grow(&mut opened, &mut chain, payments);
+            disks.ledger.fail_after(luck.below(100) as _);
+            let is_written = opened.ledger.checkpoint().is_ok();
+            failures += usize::from(!is_written);
+            drop(opened);
+            disks.ledger = disks.ledger.after_power_loss(|| luck.below(2) == 0);
+            opened = Store::open_on(disks.clone(), None, &chain.genesis, None).unwrap();
+            if opened.state.height != chain.state.height {
+                assert!(!is_written, "seed {seed}");
+                before.assert_same(&opened.reader, &opened.ledger);
+                opened.ledger.push(&chain.blocks.last().unwrap().delta);
+                opened.ledger.publish().unwrap();
+                opened.ledger.checkpoint().unwrap();
+            }
+            chain.assert_same(&opened.reader, &opened.ledger);
+        }
+        assert!((5..35).contains(&failures), "seed {seed}: {failures}");
     }
 }
 
@@ -52,7 +114,7 @@ fn a_migration_leaves_an_empty_ledger_to_the_next_start_d_34() {
     std::fs::write(node.ledger(), "").unwrap();
     Maintenance::of(&node.data, None).unwrap().migrate(&node.solo.genesis).unwrap();
     assert_eq!(node.open().unwrap().state, node.state);
-    assert_eq!(layout(&node.ledger()), (11, true));
+    assert_eq!(layout(&node.ledger()), (12, true));
 }
 
 /// The checkpoint has thousands of rows in each table, so it takes many steps, and merges.
@@ -71,7 +133,7 @@ fn a_power_failure_leaves_all_of_a_large_checkpoint_or_nothing_d_9() {
 
     let mut luck = Choices(1);
     let mut failures = 0;
-    for operations in (0..).step_by(67) {
+    for operations in (0..).step_by(23) {
         let [journal, blocks, ledger] = images.clone().map(Disk::of);
         let disks = Disks { journal, blocks, ledger };
         let mut opened = Store::open_on(disks.clone(), None, &before.genesis, None).unwrap();

@@ -1,6 +1,6 @@
-//! Lets the calls of one process take turns, first come, first served.
+//! Locks between the calls of one process.
 //!
-//! Claims on files keep processes apart. Without a queue, each waiting call would poll such a claim, through the storage
+//! Claims on files keep processes apart. Without a [`Queue`], each waiting call would poll such a claim, through the storage
 //! queue that its holder needs too, and ask the node for coins that are not there yet.
 
 use crate::host::Host;
@@ -10,6 +10,11 @@ use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+/// Locks a mutex, also after a panic of another call.
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// A fair lock without data.
 #[derive(Debug, Default)]
@@ -27,12 +32,8 @@ pub(crate) struct Place<'a> {
 }
 
 impl Queue {
-    fn waiting(&self) -> MutexGuard<'_, Option<VecDeque<oneshot::Sender<()>>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn join(&self) -> Place<'_> {
-        let mut waiting = self.waiting();
+        let mut waiting = locked(&self.waiting);
         let signal = waiting.as_mut().map(|others| {
             let (sender, signal) = oneshot::channel();
             others.push_back(sender);
@@ -66,7 +67,7 @@ impl Drop for Place<'_> {
     fn drop(&mut self) {
         // Lock the queue before checking whether our turn has come. Otherwise the previous caller could pass us the
         // turn just after the check. We would leave without passing it on, and later callers would never be woken.
-        let mut waiting = self.queue.waiting();
+        let mut waiting = locked(&self.queue.waiting);
         if self.signal.take().is_some_and(|mut signal| signal.try_recv() == Ok(None)) {
             return;
         }
