@@ -106,8 +106,9 @@ fn the_commands_for_a_release_accept_only_its_signed_files() {
     for forgery in ["echo forged > download", "sha256sum download > SHA256SUMS"] {
         site.run(forgery);
         // An interactive shell goes on after a failed command, so no later one may print a success.
+        // The colon matters: about one fingerprint in a hundred has the letters "OK".
         let ran = site.attempt(&format!("set +e\n{script}"));
-        assert!(ran.code != 0 && !ran.out.contains("OK"), "{forgery}: {}", ran.out);
+        assert!(ran.code != 0 && !ran.out.contains(": OK"), "{forgery}: {}", ran.out);
     }
 }
 
