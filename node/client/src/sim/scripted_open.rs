@@ -3,6 +3,7 @@
 use super::host::Process;
 use super::ledger::{Rules, TIME, own};
 use super::machines::{PAUSE_MS, open};
+use super::node::Mode;
 use super::scripted::{play, play_under};
 use super::world::World;
 use crate::chain::history::{Kind, classify};
@@ -197,6 +198,11 @@ fn a_wrong_guess_is_followed_by_a_new_attempt_and_a_right_one_of_a_backup_counts
         let result = restored.pay(&call(2)).await;
         assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
         assert!(restored.unfinished().await.unwrap().is_empty());
+        // The guess may be what has spent the coin, so no later failure may call the order unpaid.
+        let (wallet, _) = wallet_at(world, "first").await;
+        world.state().nodes[0].mode = Mode::Down;
+        let result = wallet.pay(&call(2)).await;
+        assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
     });
 }
 

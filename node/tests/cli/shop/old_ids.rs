@@ -167,8 +167,8 @@ fn after_its_publication_no_copy_pays_an_old_id_or_asks_about_a_new_one() {
     net.cli(&format!("--state-dir copy send {shop} 1 --id new")).fails_with("wallet publish");
     net.cli("--state-dir copy wallet publish --yes").fails_with("not recorded here");
     let asked = net.cli("wallet publish");
-    assert!(asked.code != 0 && asked.err.contains("257 id(s) in 2 transaction(s), fee 0.02"), "{}", asked.err);
-    assert!(net.cli("wallet publish --yes").ok().out.contains("published 257 id(s)"));
+    assert!(asked.code != 0 && asked.err.contains("2 id(s) in 1 transaction(s), fee 0.000"), "{}", asked.err);
+    assert!(net.cli("wallet publish --yes").ok().out.contains("published 2 id(s)"));
     assert!(net.cli("wallet publish").ok().out.contains("published 0 id(s)"));
 
     let (_node, _port, late) = net.join_late();
@@ -282,4 +282,50 @@ fn a_file_of_0_7_0_does_not_pay_an_id_that_was_cancelled_since() {
     net.cli("wallet export public").ok();
     hot(&net, "submit file --again").fails_with(&format!("was cancelled by {txid}"));
     assert_eq!(net.money(&shop), 0);
+}
+
+/// Regression test: a copy that knew no part of the list gave an added row another number, and paid it again.
+#[test]
+fn a_row_that_is_added_to_an_old_list_is_paid_once_whatever_a_copy_has_accepted() {
+    let mut net = backed_up();
+    let shop = net.address(SHOP);
+    let write = |net: &Net, amounts: &[u64]| {
+        let rows = String::from_iter(amounts.iter().map(|amount| format!("{shop};{amount}\n")));
+        std::fs::write(net.path("wages.csv"), rows).unwrap();
+    };
+    write(&net, &[1]);
+    net.cli(PAY).ok();
+    net.adopt_ids();
+    net.cli("--state-dir copy wallet publish --yes --again").ok();
+    write(&net, &[1, 2]);
+    net.cli(PAY).ok();
+    write(&net, &[2]);
+    assert_eq!(net.cli(&format!("--state-dir copy {PAY}")).code, 7);
+    assert_eq!(net.money(&shop), 3 * TIME);
+}
+
+/// Regression test: such a file was submitted while a copy paid the same rows with their coins.
+#[test]
+fn a_file_without_coins_is_drafted_again_once_the_network_has_them() {
+    let mut net = Net::without_ids();
+    let shop = net.address(SHOP);
+    drop(cold_wallet(&net));
+    write_list(&net, 0..300);
+    let orders = [(PAY.to_owned(), "list"), (format!("send {shop} 5 --id x"), "single")];
+    let sign = |net: &Net, line: &str, file: &str| {
+        hot(net, &format!("{line} --unsigned {file}")).ok();
+        net.cli(&format!("--keystore cold sign {file} --yes")).ok();
+    };
+    // Each draft holds a coin.
+    net.send(RICH, &hot(&net, "address").first_line(), "6");
+    orders.iter().rev().for_each(|(line, file)| sign(&net, line, &format!("old-{file}")));
+    net.adopt_ids();
+    for (line, file) in &orders {
+        hot(&net, &format!("submit old-{file} --again")).fails_with("repeat the command that drafted it");
+        sign(&net, line, file);
+        hot(&net, &format!("submit {file}")).ok();
+        let old = net.cli(&format!("--keystore none submit old-{file}"));
+        assert_ne!(old.code, 0, "{}", old.out);
+    }
+    assert_eq!((net.money(&shop), times_paid(&net, 300)), (5 * TIME, vec![1; 300]));
 }

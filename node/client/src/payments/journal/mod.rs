@@ -11,6 +11,7 @@
 //! | `done/id-HASH.parts/TXID` | the same, for each transaction of a list |
 //! | `done/id-HASH.forgotten/TXID` | an attempt without the id's coin that was forgotten |
 //! | `done/id-HASH.tried` | empty. A command has tried the id, and may have signed nothing |
+//! | `done/id-HASH.unknown.tried` | empty. The id's coin is spent, perhaps by an attempt from here |
 //! | `done/memo-HASH/` | an entry for each id that has paid with a memo |
 //! | `done/named-rows/OWNER` | the first address of a wallet that has paid rows with ids of their own |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
@@ -279,6 +280,13 @@ impl Journal {
             ids::keep_attempts(&record, &mut entries);
             record.live().iter().for_each(|attempt| done(&mut entries, &attempt.txid().to_string(), FORGOTTEN));
         }
+        self.write(entries, &record, true).await
+    }
+
+    /// Removes the record of an id whose coin is spent, by its attempt or by another. Only that doubt is kept.
+    pub(crate) async fn give_up(&self, record: Record) -> Result<(), Error> {
+        let mut entries = Entries::new();
+        record.facts.id.iter().for_each(|id| done(&mut entries, &(ids::id_name(id) + ids::UNKNOWN), ""));
         self.write(entries, &record, true).await
     }
 

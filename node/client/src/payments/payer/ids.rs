@@ -50,6 +50,11 @@ pub(crate) fn row_of(paid: &Paid, coin: OutPoint) -> Paid {
     row
 }
 
+/// Returns the error for an id whose outcome is unknown.
+pub(super) fn id_used(id: Option<&str>, height: Option<u64>) -> Error {
+    Error::IdUsed { what: id.map_or_else(|| "an id".to_owned(), |id| format!("the id {}", in_quotes(id))), height }
+}
+
 impl Wallet {
     /// Sets the key of the wallet's ids, which a [watch-only](Self::watch_only) wallet needs from rule set 5 on. Pass the
     /// [`id_key`](Self::id_key) of the wallet that has the secret keys, and [`IdKey::PUBLIC`] only if none has them.
@@ -184,10 +189,9 @@ impl Wallet {
             };
             // The guess has the coin too, so it can pay nothing twice, and nobody could ever finish its record.
             if let Some(record) = resumed.filter(|record| run.has_guessed(record)) {
-                self.journal.remove(record).await?;
+                self.journal.give_up(record).await?;
             }
-            let what = order.id.as_ref().map_or_else(|| "an id".to_owned(), |id| format!("the id {}", in_quotes(id)));
-            return Err(Error::IdUsed { what, height });
+            return Err(id_used(order.id.as_deref(), height));
         }
         Ok(Continue(resumed))
     }

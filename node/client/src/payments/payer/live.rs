@@ -4,6 +4,7 @@
 //! that took this for the outcome of the order would book a payout as failed, while the first attempt becomes final.
 
 use super::earlier::is_guarded_request;
+use super::ids::id_used;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
 use crate::payments::journal::{Open, Record, Stage};
@@ -104,6 +105,11 @@ impl Wallet {
         }
         let may_have_left = |record: &Record| record.live().iter().any(|attempt| Some(attempt.txid()) != unsigned);
         let Some(record) = live_record(&open, order, &may_have_left) else {
+            if let Some(id) = &order.id
+                && open.has_given_up(id).await?
+            {
+                return Err(id_used(Some(id), None).into());
+            }
             // No transaction for this order is pending. But this call may have failed while it waited for a concurrent
             // one that paid the same request, and must then report the request as paid.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());

@@ -1,5 +1,6 @@
 //! Sends signed drafts. Anybody may, and a wallet that does records their ids.
 
+use super::ids::id_used;
 use super::old_ids::pays_order;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
@@ -8,7 +9,6 @@ use crate::chain::sending::{Settled, is_cancellation, rejected};
 use crate::keys::{Draft, has_id_coin, shares_id, unsigned};
 use crate::payments::journal::{Author, Open, Record, Stage};
 use crate::payments::order::{Kind, list_id, without_change};
-use crate::text::in_quotes;
 use crate::{Chain, Error, Order, Paid, Remedy};
 use std::time::Duration;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
@@ -170,7 +170,7 @@ impl Wallet {
         let recorded =
             self.journal.peek().await?.records.iter().find(|it| it.has(txid)).and_then(|it| it.facts.id.clone());
         if let Some(id) = submission.id.or(recorded.as_deref()) {
-            if let Err(refusal) = Box::pin(self.refuse_used_id(id, transaction)).await {
+            if let Err(refusal) = Box::pin(self.refuse_uncoined(id, transaction)).await {
                 // The file may have been submitted before, and its id published since.
                 self.chain.winner(std::slice::from_ref(transaction)).await.ok_or(refusal)?;
             }
@@ -236,18 +236,22 @@ impl Wallet {
         }
     }
 
-    /// Fails if a transaction from before rule set 5 is for an id whose coin has been spent since. The validators would
-    /// not stop it, and the rule for old ids overlooks cancellations and publications.
-    async fn refuse_used_id(&self, id: &str, transaction: &Transaction) -> Result<(), Error> {
+    /// Fails if a transaction lacks the coin of its id although the network has such coins. It would not conflict with
+    /// that of a copy, which may be under way unseen.
+    async fn refuse_uncoined(&self, id: &str, transaction: &Transaction) -> Result<(), Error> {
         if has_id_coin(&transaction.body) || !self.regime().await?.has_coins() {
             return Ok(());
         }
         Err(match self.chain.id_uses(&self.id_coins(&[id.to_owned()])?).await?.pop() {
-            None | Some(IdUse::Unspent) => return Ok(()),
+            None | Some(IdUse::Unspent) => Error::Limit(format!(
+                "{} lacks the coin of its id, so a copy of the wallet could pay that too; repeat the command that \
+                 drafted it",
+                transaction.txid()
+            )),
             Some(IdUse::Pending(txid)) => Error::Unfinished { txid, why: "has the id of this file".to_owned() },
             Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => Error::Cancelled(paid.txid),
             Some(IdUse::Final(paid)) => Error::AlreadyPaid(paid.txid),
-            Some(IdUse::Unknown(height)) => Error::IdUsed { what: format!("the id {}", in_quotes(id)), height },
+            Some(IdUse::Unknown(height)) => id_used(Some(id), height),
         })
     }
 
@@ -303,16 +307,9 @@ impl Wallet {
     ) -> Result<(), Error> {
         let body = &transaction.body;
         self.check_draft(body, submission.draft.remarks.request, record, observer).await?;
-        if !submission.is_first || record.facts.id.is_none() && !has_id_coin(body) {
+        let has_id = record.facts.id.is_some() || has_id_coin(body);
+        if !submission.is_first || !has_id || !self.regime().await?.has_old_ids() {
             return Ok(());
-        }
-        if !self.regime().await?.has_old_ids() {
-            return match has_id_coin(body) || submission.again {
-                true => Ok(()),
-                false => {
-                    Err(Error::input("the file lacks the coin of its id, so it could pay that twice; draft it again"))
-                }
-            };
         }
         let mut warnings = Vec::new();
         let result = self.account_for_spends(&submission.order_of(body), open, Some(record), &mut warnings).await;

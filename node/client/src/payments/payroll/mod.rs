@@ -8,6 +8,10 @@
 //! money, "wages", rows 1 to 200 ──▶ change, rows 201 to 400 ──▶ change, rows 401 to 490
 //! ```
 //!
+//! Parts from before rule set 5 have no coins, so each copy may know other ones. They do not count for the numbers of
+//! rows. Instead, the list's coin is named after how many of them a copy knows, and a
+//! [publication](super::publication) spends those for all smaller counts.
+//!
 //! So the state of a list is the set of its final transactions. The journal has those of this copy, and the coins lead
 //! to all others. What they have paid is struck off the rows that the user gives, and the rest is paid.
 //!

@@ -77,7 +77,7 @@ impl Progress<'_> {
         if !is_draft {
             wallet.ensure_can_sign()?;
         }
-        let orders = self.tally.orders(options, prices.rows_max(), self.has_begun);
+        let orders = self.tally.orders(options, prices.rows_max(), self.opening());
         let fees: Vec<Amount> = orders.map(|order| wallet.fee_at(&prices, &order)).collect::<Result<_, _>>()?;
         let quote = Quote { fee: sum(fees.iter().copied()), transactions: fees.len() };
         if options.wait.is_zero() && quote.transactions + self.fees.len() > 1 {
@@ -125,7 +125,7 @@ impl Progress<'_> {
             self.ensure_may_go_on()?;
             self.save().await?;
             let (prices, read) = self.take_prices().await?;
-            let order = self.tally.orders(options, prices.rows_max(), self.has_begun).next();
+            let order = self.tally.orders(options, prices.rows_max(), self.opening()).next();
             let order = order.ok_or_else(|| Error::internal("unpaid rows have no order"))?;
             let before = self.last.take();
             let result = self.wallet().pay_after(before.as_ref(), &order, &prices, observer).await;
@@ -179,7 +179,7 @@ impl Progress<'_> {
     ) -> Result<Draft, Error> {
         self.save().await?;
         let (prices, _) = self.take_prices().await?;
-        let orders = self.tally.orders(options, prices.rows_max(), self.has_begun);
+        let orders = self.tally.orders(options, prices.rows_max(), self.opening());
         let draft = self.wallet().draft_chain(orders, &prices, bytes_max, observer).await?;
         self.files.save_draft(draft.transactions()).await?;
         Ok(draft)

@@ -1,7 +1,7 @@
 //! Learns of the final parts of a list: from the journal, from its record, and from the coins on the chain.
 
 use super::files::Saved;
-use super::tally::row_id;
+use super::tally::{opening_id, row_id};
 use super::{ListFiles, Row, Tally};
 use crate::chain::ids::IdUse;
 use crate::chain::sending::is_cancellation;
@@ -33,6 +33,8 @@ pub(crate) struct Progress<'a> {
     pub(super) spent: BTreeSet<OutPoint>,
     /// Whether the list has paid rows itself.
     pub(super) has_begun: bool,
+    /// Number of its parts that have no id coins.
+    uncoined_parts: usize,
     /// The final cancellations under the list's id, and whether each needs no further one.
     pub(super) cancellations: BTreeMap<Txid, bool>,
     /// Whether a version up to 0.7.0 has stopped the list.
@@ -106,6 +108,7 @@ impl<'a> Progress<'a> {
             first_part: None,
             spent: BTreeSet::new(),
             has_begun: false,
+            uncoined_parts: 0,
             cancellations: BTreeMap::new(),
             was_stopped: files.was_stopped().await?,
             is_single: false,
@@ -151,14 +154,30 @@ impl<'a> Progress<'a> {
             ids.extend(self.tally.named_unpaid().map(|(.., name)| name));
         }
         if self.is_stopped() || self.has_begun {
-            ids.push(self.tally.id.clone());
+            // Only a copy that knows all parts without coins can go on.
+            let known = self.uncoined_parts + usize::from(self.is_stopped());
+            ids.extend((0..known.max(1)).map(|parts| opening_id(&self.tally.id, parts)));
         }
         ids
     }
 
+    /// Returns the id whose coin the next transaction spends beside those of its rows, unless an earlier one has.
+    pub(super) fn opening(&self) -> Option<String> {
+        let id = opening_id(&self.tally.id, self.uncoined_parts);
+        let is_spent = |coins: Vec<OutPoint>| coins.iter().all(|coin| self.spent.contains(coin));
+        // A part under other keys has spent another coin.
+        let is_open = match self.uncoined_parts {
+            0 => !self.has_begun,
+            _ => !self.wallet().id_coins(std::slice::from_ref(&id)).is_ok_and(is_spent),
+        };
+        is_open.then_some(id)
+    }
+
     /// Returns the keys that another wallet's journal may have for the first transaction of an equal list.
     pub(crate) fn first_keys(&self, options: &Order) -> Vec<String> {
-        let first = |rows_max| self.tally.orders(options, rows_max, false).next().map(|order| order.key());
+        let first = |rows_max| {
+            self.tally.orders(options, rows_max, Some(self.tally.id.clone())).next().map(|order| order.key())
+        };
         [ID_COINS_MAX, PAYEES_MAX].into_iter().filter_map(first).collect()
     }
 
@@ -204,6 +223,7 @@ impl<'a> Progress<'a> {
             }
         } else if self.fees.insert(*txid, body.fee().unwrap_or_default()).is_none() {
             self.has_begun |= is_own;
+            self.uncoined_parts += usize::from(is_own && !has_id_coin(body));
             self.first_part.get_or_insert_with(|| paid.clone());
             self.tally.strike(*txid, body, is_own);
             self.due.extend(self.successors.remove(txid).unwrap_or_default());
@@ -335,8 +355,8 @@ impl<'a> Progress<'a> {
         if self.tally.unpaid_count() == 0 || !wallet.regime().await?.has_coins() {
             return Ok(());
         }
-        if !self.has_begun && !self.is_stopped() {
-            self.read_beginning().await?;
+        if let Some(opening) = self.opening().filter(|_| !self.is_stopped()) {
+            self.read_beginning(opening).await?;
         }
         // No numbered row can be paid before the list has begun.
         if self.is_single || !self.has_begun && !self.tally.is_named() {
@@ -365,18 +385,18 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Reads the list's own coin, which its first transaction spends.
-    async fn read_beginning(&mut self) -> Result<(), Error> {
+    /// Reads the list's own coin, which its first transaction with coins spends.
+    async fn read_beginning(&mut self, opening: String) -> Result<(), Error> {
         let wallet = self.wallet();
         let id = self.tally.id.clone();
-        let coins = wallet.id_coins(std::slice::from_ref(&id))?;
+        let coins = wallet.id_coins(&[opening])?;
         let paid = match wallet.chain().id_uses(&coins).await?.pop() {
             Some(IdUse::Final(paid)) => paid,
             Some(IdUse::Unknown(height)) => return Err(Error::IdUsed { what: format!("the id {id:?}"), height }),
             _ => return Ok(()),
         };
-        self.is_single = !is_cancellation(&paid.body) && !coins.iter().all(|coin| begins_list(&paid.body, *coin));
-        if let Some(first) = without_change(&paid.body).first().filter(|_| !self.is_single) {
+        self.is_single |= !is_cancellation(&paid.body) && !coins.iter().all(|coin| begins_list(&paid.body, *coin));
+        if let Some(first) = without_change(&paid.body).first().filter(|_| !self.is_single && !self.has_begun) {
             let numbered = wallet.id_coins(&[row_id(&id, *first.lock.owner(), 0)])?.pop();
             if (id_coins(&paid.body).next() == numbered) == self.tally.is_named() {
                 return Err(self.other_ids());

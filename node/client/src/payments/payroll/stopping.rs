@@ -30,8 +30,7 @@ impl Progress<'_> {
         if !needs_rows {
             return Ok(vec![order(std::slice::from_ref(id))]);
         }
-        let own = (!self.has_begun).then(|| id.clone());
-        let names = Vec::from_iter(own.into_iter().chain(self.tally.named_unpaid().map(|(.., name)| name)));
+        let names = Vec::from_iter(self.opening().into_iter().chain(self.tally.named_unpaid().map(|(.., name)| name)));
         let coins = self.wallet().id_coins(&names)?;
         let open = names.into_iter().zip(coins).filter(|(_, coin)| !self.spent.contains(coin));
         let mut orders =

@@ -19,6 +19,11 @@ pub(crate) fn row_id(list: &str, payee: Owner, number: usize) -> String {
     format!("{list}\n{payee}\n{number}")
 }
 
+/// Returns the id with which a list begins to spend coins, after some `parts` without them. It must never change either.
+pub(super) fn opening_id(list: &str, parts: usize) -> String {
+    if parts == 0 { list.to_owned() } else { format!("{list}\n{parts}") }
+}
+
 /// A row's memo, payee, amount and position. Rows are paid in this order, so that equal memos share a transaction.
 type Place = (Vec<u8>, Owner, Amount, usize);
 
@@ -36,7 +41,7 @@ pub(crate) struct Tally {
     rows: Vec<Row>,
     paid_by: Vec<Option<Txid>>,
     unpaid: BTreeSet<Place>,
-    /// Number of each payee's rows that are paid.
+    /// Number of each payee's rows that are paid with coins. Copies may differ in the other parts that they know.
     counts: BTreeMap<Owner, usize>,
     /// The rows with ids of their own, by the coins that they have or had.
     by_coin: BTreeMap<Txid, usize>,
@@ -109,7 +114,7 @@ impl Tally {
             let at = if self.is_named() {
                 coin.and_then(|coin| self.by_coin.get(&coin)).copied()
             } else {
-                *self.counts.entry(payee).or_default() += 1;
+                *self.counts.entry(payee).or_default() += usize::from(coin.is_some());
                 let equal = |at| (body.memo.clone(), payee, output.amount, at);
                 self.unpaid.range(equal(0)..=equal(usize::MAX)).next().map(|(.., at)| *at)
             };
@@ -164,28 +169,26 @@ impl Tally {
         })
     }
 
-    /// Returns the ids of the paid rows.
+    /// Returns the ids of the rows that are paid with coins, or have ids of their own.
     pub(crate) fn paid_ids(&self) -> Vec<String> {
         let numbered = self.counts.iter().flat_map(|(payee, count)| (0..*count).map(|at| row_id(&self.id, *payee, at)));
         numbered.chain(self.rows().filter_map(|(row, txid)| txid.and(row.id.clone()))).collect()
     }
 
-    /// Returns the orders that pay the rest, with the fees and the waiting time of `options`. Unless the list
-    /// `has_begun`, the first spends its coin too, after those of its rows.
+    /// Returns the orders that pay the rest, with the fees and the waiting time of `options`. The first spends the
+    /// coin of `opening` too, after those of its rows.
     pub(super) fn orders<'a>(
         &'a self,
         options: &'a Order,
         rows_max: usize,
-        mut has_begun: bool,
+        mut opening: Option<String>,
     ) -> impl Iterator<Item = Order> + 'a {
         let mut rest = self.named_unpaid().peekable();
         std::iter::from_fn(move || {
             let memo = &rest.peek()?.1.memo;
             let part = std::iter::from_fn(|| rest.next_if(|(_, row, _)| row.memo == *memo)).take(rows_max);
             let (payees, mut names): (Vec<_>, Vec<_>) = part.map(|(_, row, name)| ((row.to, row.amount), name)).unzip();
-            if !std::mem::replace(&mut has_begun, true) {
-                names.push(self.id.clone());
-            }
+            names.extend(opening.take());
             let outputs = Order::many(payees).outputs;
             let order = Order { outputs, kind: Kind::Part, part: Some(names), ..options.clone() };
             Some(order.with_id(&self.id).with_memo(memo.as_str()))
@@ -208,7 +211,9 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keys::IdKey;
     use proptest::prelude::*;
+    use timecoin_protocol::transaction::Input;
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
@@ -227,10 +232,13 @@ mod tests {
             let (mut used, mut paid) = (BTreeSet::new(), 0);
             for (number, (is_second, rows_max)) in (0..).zip(turns) {
                 let options = Order::many([]);
-                let Some(order) = copies[usize::from(is_second)].orders(&options, rows_max, number > 0).next() else { break };
+                let opening = (number == 0).then(|| "id".to_owned());
+                let Some(order) = copies[usize::from(is_second)].orders(&options, rows_max, opening).next() else { break };
                 prop_assert!(order.names().iter().all(|name| used.insert(name.clone())));
                 paid += order.outputs.len();
-                let body = TransactionBody { inputs: Vec::new(), outputs: order.outputs, memo: order.memo, signers: Vec::new() };
+                let coin = |name: &String| Input { outpoint: IdKey::PUBLIC.coin(Owner([9; 20]), name), amount: Amount::ZERO };
+                let inputs = order.names().iter().map(coin).collect();
+                let body = TransactionBody { inputs, outputs: order.outputs, memo: order.memo, signers: Vec::new() };
                 copies.iter_mut().for_each(|copy| copy.strike(Txid([number; 32]), &body, true));
             }
             prop_assert_eq!(paid, drawn.len());
@@ -242,7 +250,8 @@ mod tests {
     }
 
     #[test]
-    fn the_id_of_a_row_never_changes() {
+    fn the_ids_of_a_list_never_change() {
+        assert_eq!([0, 2].map(|parts| opening_id("wages", parts)), ["wages", "wages\n2"]);
         assert_eq!(row_id("wages", Owner([0xab; 20]), 1), format!("wages\n{}\n1", "ab".repeat(20)));
     }
 }
