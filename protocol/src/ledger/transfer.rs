@@ -21,6 +21,9 @@ use crate::transaction::{Input, Lock, OutPoint, Output, Transaction, Transaction
 use crate::validator::Height;
 use alloc::vec::Vec;
 
+/// A list of inputs or signers. That of a usual payment needs no allocation.
+type Few<T> = smallvec::SmallVec<[T; 4]>;
+
 /// A transaction that passed every rule against some UTXO set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transfer {
@@ -146,7 +149,7 @@ fn check_inputs(body: &TransactionBody) -> Result<(), TransactionError> {
     if let Some(input) = body.outpoints().position(|outpoint| *outpoint == COINBASE_INPUT.outpoint) {
         return Err(TransactionError::CoinbaseInput { input });
     }
-    let mut sorted: Vec<&OutPoint> = body.outpoints().collect();
+    let mut sorted: Few<&OutPoint> = body.outpoints().collect();
     sorted.sort_unstable();
     first_misplaced(&sorted).map_or(Ok(()), |outpoint| Err(TransactionError::RepeatedInput(*outpoint)))
 }
@@ -224,9 +227,9 @@ fn check_unbonding(input: usize, entry: &Utxo, next: Height, unbonding_blocks: u
 
 /// Checks that every owner of a spent output signs, and that no signer is superfluous (L-6).
 fn check_signers(body: &TransactionBody, spent: &[(OutPoint, Utxo)]) -> Result<(), TransactionError> {
-    let mut signers: Vec<(Owner, PublicKey)> = body.signers.iter().map(|key| (Owner::from(key), *key)).collect();
+    let mut signers: Few<(Owner, PublicKey)> = body.signers.iter().map(|key| (Owner::from(key), *key)).collect();
     signers.sort_unstable();
-    let mut owners: Vec<Owner> = spent.iter().map(|(_, entry)| *entry.output.lock.owner()).collect();
+    let mut owners: Few<Owner> = spent.iter().map(|(_, entry)| *entry.output.lock.owner()).collect();
     if let Some((input, owner)) =
         owners.iter().enumerate().find(|(_, owner)| signers.binary_search_by_key(*owner, |signer| signer.0).is_err())
     {

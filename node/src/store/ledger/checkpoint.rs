@@ -7,7 +7,8 @@ use super::layer::{Layer, transactions};
 use super::memos;
 use super::tables::{
     BLOCK_HASHES, EPOCHS, MEMOS, META_COMMIT, META_FIRST_RULES, META_STATE, OWNER_TRANSACTIONS, OWNER_UTXOS, Place,
-    Rank, SUMMARIES, TRANSACTIONS, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key, owner_transaction_key,
+    Rank, SUMMARIES, TRANSACTIONS, UTXO_BYTES_TYPICAL, UTXOS, VALIDATOR_SETS, outpoint_key, owner_key,
+    owner_transaction_key,
 };
 use crate::store::database::schema::{LEDGER_VERSION, META, write_network};
 use crate::store::database::{SteppedWrite, durable_write};
@@ -23,8 +24,6 @@ use timecoin_protocol::transaction::{OutPoint, Utxo};
 
 /// Number of changed outputs in a checkpoint for each further tombstone that one owner may get.
 const ROWS_PER_TOMBSTONE: usize = 1_024;
-/// Size of an encoded coin, in bytes.
-const UTXO_BYTES_TYPICAL: usize = 32;
 
 /// The net change to one output.
 #[derive(Clone, Copy, Debug)]

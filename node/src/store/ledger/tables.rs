@@ -13,6 +13,9 @@ use timecoin_protocol::hash::Txid;
 use timecoin_protocol::transaction::{OutPoint, Utxo};
 use timecoin_protocol::validator::Height;
 
+/// Size of an encoded coin, in bytes.
+pub(super) const UTXO_BYTES_TYPICAL: usize = 32;
+
 /// Outpoint → canonical `Utxo`.
 pub const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::new("utxos");
 /// Owner ‖ rank → canonical `Utxo`. An owner's outputs form one key range.

@@ -9,7 +9,7 @@ use super::table::{WriteTable, append_chunks};
 use super::{Index, Order, filters_name, is_tombstone};
 use crate::store::database::schema::META;
 use crate::store::database::{STEP_ROWS, SteppedWrite, checksum};
-use crate::store::ledger::tables::META_STATE;
+use crate::store::ledger::tables::{META_STATE, UTXO_BYTES_TYPICAL};
 use redb::{ReadableTable, TableDefinition, TableHandle, Value, WriteTransaction};
 
 /// Number of rows that a merge holds in memory, about 3 MB.
@@ -36,7 +36,9 @@ pub(super) fn advance<const N: usize, V: Value + 'static>(
     mut budget: u64,
 ) -> Result<(), redb::Error> {
     let name = index.name();
-    let mut piece = Batch::default();
+    let left: u64 = group.inputs.iter().map(|input| input.count.rows).sum();
+    let rows = usize::try_from(left.min(budget).min(PIECE_ROWS)).unwrap_or_default();
+    let mut piece = Batch::with_capacity(rows, V::fixed_width().unwrap_or(UTXO_BYTES_TYPICAL));
     while !group.inputs.is_empty() && budget > 0 {
         let rows = budget.min(PIECE_ROWS);
         budget -= rows;

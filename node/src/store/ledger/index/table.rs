@@ -35,19 +35,35 @@ impl<P, Q> RunTable<P, Q> {
         P: ReadableTable<Key<N>, Bytes>,
         Q: ReadableTable<Key<N>, V>,
     {
+        Ok(match self {
+            Self::Packed(table) => Box::new(walk(table, true, key, order)?),
+            Self::Plain(table) => Box::new(walk(table, false, key, order)?),
+        })
+    }
+
+    /// Shows a reader the chunk that may have `key`, if there is one.
+    pub(super) fn find<const N: usize, V: Value + 'static>(
+        &self,
+        key: &[u8; N],
+        visit: Visit<'_, N>,
+    ) -> Result<bool, redb::Error>
+    where
+        P: ReadableTable<Key<N>, Bytes>,
+        Q: ReadableTable<Key<N>, V>,
+    {
         match self {
-            Self::Packed(table) => walk(table, true, key, order),
-            Self::Plain(table) => walk(table, false, key, order),
+            Self::Packed(table) => walk(table, true, Some(key), Order::Ascending)?(visit),
+            Self::Plain(table) => walk(table, false, Some(key), Order::Ascending)?(visit),
         }
     }
 }
 
-fn walk<'a, const N: usize, V: Value + 'static>(
-    table: &'a impl ReadableTable<Key<N>, V>,
+fn walk<'a, const N: usize, V: Value + 'static, T: ReadableTable<Key<N>, V>>(
+    table: &'a T,
     is_packed: bool,
     key: Option<&[u8; N]>,
     order: Order,
-) -> Result<Walk<'a, N>, redb::Error> {
+) -> Result<impl FnMut(Visit<'_, N>) -> Result<bool, redb::Error> + use<'a, N, V, T>, redb::Error> {
     let mut cursor = match (key, order) {
         (None, Order::Descending) => table.upper_bound(Bound::<&[u8; N]>::Unbounded)?,
         _ => table.lower_bound(key.map_or(Bound::Unbounded, Bound::Included))?,
@@ -56,7 +72,7 @@ fn walk<'a, const N: usize, V: Value + 'static>(
         // The cursor stands before the chunk that may have the key.
         cursor.next()?;
     }
-    Ok(Box::new(move |visit| {
+    Ok(move |visit: Visit<'_, N>| {
         let entry = if order == Order::Ascending { cursor.next()? } else { cursor.prev()? };
         let Some((key, value)) = entry else { return Ok(false) };
         let value = value.value();
@@ -64,7 +80,7 @@ fn walk<'a, const N: usize, V: Value + 'static>(
         let bytes = bytes.as_ref();
         visit(if is_packed { Chunk::parse(key.value(), bytes)? } else { Chunk::single(key.value(), bytes) })?;
         Ok(true)
-    }))
+    })
 }
 
 impl<const N: usize, V: Value + 'static> ReadTable<N, V> {
@@ -118,7 +134,7 @@ impl<'a, const N: usize, V: Value + 'static> WriteTable<'a, N, V> {
         let removed_before = removed.rows;
         let mut kept = Batch::default();
         let mut limit = None;
-        self.walk(Some(key), Order::Ascending)?(&mut |chunk| {
+        self.find(key, &mut |chunk| {
             limit = Some(*chunk.limit);
             for at in 0..chunk.keys.len() {
                 match chunk.row(at)? {
@@ -144,7 +160,7 @@ impl<'a, const N: usize, V: Value + 'static> WriteTable<'a, N, V> {
     }
 }
 
-/// Adds chunks of a batch to a packed table, above all that it has. A cursor spares each the search from the root.
+/// Adds chunks of a batch to a packed table, above all that it has. A cursor of redb would first copy them all to a buffer.
 pub(super) fn append_chunks<const N: usize>(
     transaction: &WriteTransaction,
     name: &str,
@@ -152,12 +168,11 @@ pub(super) fn append_chunks<const N: usize>(
     chunks: &[Range<usize>],
 ) -> Result<(), redb::Error> {
     let mut table = transaction.open_table(TableDefinition::<Key<N>, Bytes>::new(name))?;
-    let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
     let mut bytes = Vec::new();
     for positions in chunks {
         if let Some(last) = encode(batch, positions.clone(), &mut bytes) {
-            end.insert_before(last, bytes.as_slice())?;
+            table.insert(last, bytes.as_slice())?;
         }
     }
-    Ok(end.close()?)
+    Ok(())
 }

@@ -112,7 +112,7 @@ impl<const N: usize, V: Value + 'static> View<N, V> {
         let mut found = None;
         for open in &self.runs {
             if found.is_none() && self.may_have(open, key) {
-                open.table.walk(Some(key), Order::Ascending)?(&mut |chunk| {
+                open.table.find(key, &mut |chunk| {
                     let at = chunk.within(Bound::Included(key), Bound::Unbounded).start;
                     if chunk.keys.get(at) == Some(key) {
                         found = Some(Cell::of(chunk.row(at)?.1));
