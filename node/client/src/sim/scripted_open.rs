@@ -199,9 +199,8 @@ fn a_wrong_guess_is_followed_by_a_new_attempt_and_a_right_one_of_a_backup_counts
         assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
         assert!(restored.unfinished().await.unwrap().is_empty());
         // The guess may be what has spent the coin, so no later failure may call the order unpaid.
-        let (wallet, _) = wallet_at(world, "first").await;
         world.state().nodes[0].mode = Mode::Down;
-        let result = wallet.pay(&call(2)).await;
+        let result = restored.pay(&Order { max_fee: Some(Amount(1)), ..call(2) }).await;
         assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
     });
 }
