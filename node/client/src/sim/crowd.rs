@@ -9,7 +9,7 @@ use super::ledger::{Rules, TIME, own, pay};
 use super::machines::{PAUSE_MS, WAIT, is_doubt, open};
 use super::node::Mode;
 use super::world::World;
-use crate::{Error, Order, Wallet};
+use crate::{Error, Observer, Order, Paid, Wallet};
 use futures::future::{Either, join, join_all, select};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -28,6 +28,16 @@ struct Crowd<'a> {
     orders: Vec<Order>,
     /// The result that a caller has got for each.
     results: RefCell<BTreeMap<usize, Txid>>,
+}
+
+/// The storage of a program. As [`Wallet::pay`] says, only that outlasts a crash if the order has no id.
+#[derive(Default)]
+struct Stored(Option<Txid>);
+
+impl Observer for Stored {
+    fn paid(&mut self, paid: &Paid) {
+        self.0 = Some(paid.txid);
+    }
 }
 
 fn order(number: usize) -> Order {
@@ -79,23 +89,27 @@ impl Crowd<'_> {
             |at: &usize| !self.results.borrow().contains_key(at) && (is_owner || self.orders[*at].id.is_some());
         let due = Vec::from_iter((0..self.orders.len()).filter(is_due));
         let process = Process::start(self.world, STEPS_PER_CALL * (1 + due.len() as u64));
+        let mut stores = Vec::from_iter(due.iter().map(|at| (*at, Stored::default())));
         let work = async {
             let Ok(wallet) = open(&process, MACHINE).await else { return };
-            join_all(due.iter().map(|at| self.call(&wallet, *at))).await;
+            join_all(stores.iter_mut().map(|(at, stored)| self.call(&wallet, *at, stored))).await;
         };
-        process.run(600_000, work).await;
+        if process.run(600_000, work).await.is_none() {
+            let without_ids = stores.iter().filter(|(at, _)| self.orders[*at].id.is_none());
+            self.results.borrow_mut().extend(without_ids.filter_map(|(at, stored)| Some((*at, stored.0?))));
+        }
     }
 
-    async fn call(&self, wallet: &Wallet, at: usize) {
+    async fn call(&self, wallet: &Wallet, at: usize, stored: &mut Stored) {
         let world = self.world;
         let mut order = self.orders[at].clone();
         let patience_ms = if world.state().mishap("call dropped", 5) { world.below(1_500) } else { 600_000 };
         let paying = async {
-            match wallet.pay(&order).await {
+            match wallet.pay_observed(&order, stored).await {
                 // The user knows that the copy pays no ids.
                 Err(error) if is_doubt(&error) => {
                     order.again = true;
-                    wallet.pay(&order).await
+                    wallet.pay_observed(&order, stored).await
                 }
                 result => result,
             }

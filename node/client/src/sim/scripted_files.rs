@@ -139,3 +139,34 @@ fn the_rest_of_a_copys_file_is_refused_where_its_rows_were_paid_from_other_coins
         assert_eq!(world.state().ledger.with_memo("row 11").count(), 1);
     });
 }
+
+/// The second part had taken the count of the payee's rows to one, so nobody asked for the coin of number 0.
+#[test]
+fn a_copy_that_knows_only_a_later_part_calls_no_earlier_row_unpaid() {
+    play(0, async |world| {
+        let rows = Vec::from_iter(wages([TIME / 10; 3]).into_iter().map(|row| Row { to: Owner([10; 20]), ..row }));
+        begin_elsewhere(world, rows.clone()).await;
+        let twin = wallet_at(world, WATCH_ONLY).await;
+        let mut drafting = lists::progress(&twin, None).await.unwrap();
+        let mut second = drafting.draft(&options(false), 1, &mut ()).await.unwrap();
+        second.sign(&KEYS[..1]);
+        let first = wallet_at(world, "first").await;
+        lists::submit(&first, &second, false).await.unwrap();
+        let mut stopping = lists::progress(&first, Some(rows)).await.unwrap();
+        assert_eq!(stopping.tally.paid_count(), 1);
+        stopping.stop(&options(false), None).await.unwrap();
+        assert_eq!(Vec::from_iter(stopping.tally.unpaid().map(|(_, row)| &row.memo)), ["row 12"]);
+    });
+}
+
+#[test]
+fn a_list_from_before_id_coins_ends_when_a_copy_without_its_parts_cancels_its_id() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let list = List::new(lists::ID, wages([TIME / 10; 3]));
+        let first = wallet_at(world, "first").await;
+        first.pay_list(&List::new(lists::ID, list.rows[..1].to_vec()), &mut ()).await.unwrap();
+        upgrade(world).await;
+        wallet_at(world, "second").await.cancel_id(lists::ID, &options(true), &mut ()).await.unwrap();
+        assert!(first.pay_list(&list, &mut ()).await.unwrap_err().to_string().contains("was stopped"));
+    });
+}

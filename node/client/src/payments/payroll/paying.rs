@@ -244,8 +244,8 @@ impl Progress<'_> {
             .iter()
             .any(|transaction| pays_order(&transaction.body) && !self.fees.contains_key(&transaction.txid()))
         {
-            // A copy may have cancelled the coins of the rows, which would not stop a file from before rule set 5.
-            if transactions.iter().any(|transaction| !has_id_coin(&transaction.body)) {
+            // The cancellation of a copy may share no coin with the file of a list from before rule set 5.
+            if self.uncoined_parts > 0 || transactions.iter().any(|transaction| !has_id_coin(&transaction.body)) {
                 Box::pin(self.read_chain()).await?;
             }
             self.ensure_may_go_on()?;

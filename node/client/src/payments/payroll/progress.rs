@@ -34,7 +34,7 @@ pub(crate) struct Progress<'a> {
     /// Whether the list has paid rows itself.
     pub(super) has_begun: bool,
     /// Number of its parts that have no id coins.
-    uncoined_parts: usize,
+    pub(super) uncoined_parts: usize,
     /// The final cancellations under the list's id, and whether each needs no further one.
     pub(super) cancellations: BTreeMap<Txid, bool>,
     /// Whether a version up to 0.7.0 has stopped the list.
@@ -166,11 +166,8 @@ impl<'a> Progress<'a> {
         let id = opening_id(&self.tally.id, self.uncoined_parts);
         let is_spent = |coins: Vec<OutPoint>| coins.iter().all(|coin| self.spent.contains(coin));
         // A part under other keys has spent another coin.
-        let is_open = match self.uncoined_parts {
-            0 => !self.has_begun,
-            _ => !self.wallet().id_coins(std::slice::from_ref(&id)).is_ok_and(is_spent),
-        };
-        is_open.then_some(id)
+        let has_opened = self.has_begun && self.uncoined_parts == 0;
+        (!has_opened && !self.wallet().id_coins(std::slice::from_ref(&id)).is_ok_and(is_spent)).then_some(id)
     }
 
     /// Returns the keys that another wallet's journal may have for the first transaction of an equal list.
@@ -349,6 +346,25 @@ impl<'a> Progress<'a> {
         Ok(())
     }
 
+    /// Returns the ids under which the unpaid rows may be paid, each with such a row and its coin.
+    pub(super) fn open_ids(&self) -> Result<Vec<(usize, String, OutPoint)>, Error> {
+        let with_coins = |rows: Vec<usize>, names: Vec<String>| {
+            let coins = self.wallet().id_coins(&names)?;
+            Ok::<_, Error>(Vec::from_iter(
+                rows.into_iter().zip(names).zip(coins).map(|((at, id), coin)| (at, id, coin)),
+            ))
+        };
+        let (rows, names) = self.tally.named_unpaid().map(|(at, _, name)| (at, name)).unzip();
+        let mut open = with_coins(rows, names)?;
+        // A file or a lying node can show a later part without an earlier one, whose numbers then pass for known.
+        if let Some(&(at, ..)) = open.iter().find(|(.., coin)| self.tally.numbered.contains(coin)) {
+            let lower = self.tally.paid_ids();
+            open.extend(with_coins(vec![at; lower.len()], lower)?);
+        }
+        open.retain(|(.., coin)| !self.spent.contains(coin));
+        Ok(open)
+    }
+
     /// Reads the coins of the list and of its unpaid rows. Fails if one is spent, and no receipt shows how.
     pub(crate) async fn read_chain(&mut self) -> Result<(), Error> {
         let wallet = self.wallet();
@@ -358,17 +374,22 @@ impl<'a> Progress<'a> {
         if let Some(opening) = self.opening().filter(|_| !self.is_stopped()) {
             self.read_beginning(opening).await?;
         }
+        // A copy that lacks the parts without coins knows only the plain id, and may have cancelled that.
+        if self.uncoined_parts > 0 && !self.is_stopped() {
+            let coins = wallet.id_coins(std::slice::from_ref(&self.tally.id))?;
+            match wallet.chain().id_uses(&coins).await?.pop() {
+                Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => self.learn(&paid, true).await?,
+                _ => {}
+            }
+        }
         // No numbered row can be paid before the list has begun.
         if self.is_single || !self.has_begun && !self.tally.is_named() {
             return Ok(());
         }
-        let (rows, names): (Vec<usize>, Vec<String>) =
-            self.tally.named_unpaid().map(|(at, _, name)| (at, name)).unzip();
-        let mut open = Vec::from_iter(rows.into_iter().zip(wallet.id_coins(&names)?));
-        open.retain(|(_, coin)| !self.spent.contains(coin));
-        let uses = wallet.id_uses(&Vec::from_iter(open.iter().map(|(_, coin)| *coin))).await?;
+        let open = self.open_ids()?;
+        let uses = wallet.id_uses(&Vec::from_iter(open.iter().map(|(.., coin)| *coin))).await?;
         let mut unknown = Vec::new();
-        for ((at, coin), used) in open.iter().zip(uses) {
+        for ((at, _, coin), used) in open.iter().zip(uses) {
             match used {
                 IdUse::Final(paid) if !self.spent.contains(coin) => self.learn(&paid, !self.tally.is_named()).await?,
                 IdUse::Unknown(height) => unknown.push((*at, height)),

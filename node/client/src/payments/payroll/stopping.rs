@@ -30,11 +30,8 @@ impl Progress<'_> {
         if !needs_rows {
             return Ok(vec![order(std::slice::from_ref(id))]);
         }
-        let names = Vec::from_iter(self.opening().into_iter().chain(self.tally.named_unpaid().map(|(.., name)| name)));
-        let coins = self.wallet().id_coins(&names)?;
-        let open = names.into_iter().zip(coins).filter(|(_, coin)| !self.spent.contains(coin));
-        let mut orders =
-            Vec::from_iter(Vec::from_iter(open.map(|(name, _)| name)).chunks(prices.rows_max()).map(order));
+        let names = Vec::from_iter(self.opening().into_iter().chain(self.open_ids()?.into_iter().map(|(_, id, _)| id)));
+        let mut orders = Vec::from_iter(names.chunks(prices.rows_max()).map(order));
         // An attempt may pay rows that the list no longer has.
         if orders.is_empty() && !self.live.is_empty() {
             orders.push(order(&[]));

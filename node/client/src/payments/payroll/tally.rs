@@ -43,6 +43,8 @@ pub(crate) struct Tally {
     unpaid: BTreeSet<Place>,
     /// Number of each payee's rows that are paid with coins. Copies may differ in the other parts that they know.
     counts: BTreeMap<Owner, usize>,
+    /// The coins of those rows.
+    pub(super) numbered: BTreeSet<OutPoint>,
     /// The rows with ids of their own, by the coins that they have or had.
     by_coin: BTreeMap<Txid, usize>,
     pub(super) strays: Vec<Stray>,
@@ -66,6 +68,7 @@ impl Tally {
             paid_by: vec![None; rows.len()],
             unpaid: rows.iter().zip(0..).map(|(row, at)| place(row, at)).collect(),
             counts: BTreeMap::new(),
+            numbered: BTreeSet::new(),
             strays: Vec::new(),
             news: Vec::new(),
             rows,
@@ -110,16 +113,17 @@ impl Tally {
         let mut coins = id_coins(body);
         for output in without_change(body) {
             let payee = *output.lock.owner();
-            let coin = coins.next().map(|coin| coin.txid);
+            let coin = coins.next();
             let at = if self.is_named() {
-                coin.and_then(|coin| self.by_coin.get(&coin)).copied()
+                coin.and_then(|coin| self.row_with(coin))
             } else {
                 *self.counts.entry(payee).or_default() += usize::from(coin.is_some());
+                self.numbered.extend(coin);
                 let equal = |at| (body.memo.clone(), payee, output.amount, at);
                 self.unpaid.range(equal(0)..=equal(usize::MAX)).next().map(|(.., at)| *at)
             };
             match at {
-                Some(at) => self.strike_row(at, txid, *output, &body.memo, coin),
+                Some(at) => self.strike_row(at, txid, *output, &body.memo, coin.map(|coin| coin.txid)),
                 None if is_own => self.strays.push(Stray { txid, output: *output, row: None }),
                 None => {}
             }
