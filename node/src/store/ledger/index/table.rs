@@ -160,7 +160,8 @@ impl<'a, const N: usize, V: Value + 'static> WriteTable<'a, N, V> {
     }
 }
 
-/// Adds chunks of a batch to a packed table, above all that it has. A cursor of redb would first copy them all to a buffer.
+/// Adds chunks of a batch to a packed table, above all that it has. A cursor spares each the search from the root,
+/// and the rebuilding of its branch page.
 pub(super) fn append_chunks<const N: usize>(
     transaction: &WriteTransaction,
     name: &str,
@@ -168,11 +169,12 @@ pub(super) fn append_chunks<const N: usize>(
     chunks: &[Range<usize>],
 ) -> Result<(), redb::Error> {
     let mut table = transaction.open_table(TableDefinition::<Key<N>, Bytes>::new(name))?;
+    let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
     let mut bytes = Vec::new();
     for positions in chunks {
         if let Some(last) = encode(batch, positions.clone(), &mut bytes) {
-            table.insert(last, bytes.as_slice())?;
+            end.insert_before(last, bytes.as_slice())?;
         }
     }
-    Ok(())
+    Ok(end.close()?)
 }
