@@ -21,7 +21,7 @@ use crate::transaction::{Input, Lock, OutPoint, Output, Transaction, Transaction
 use crate::validator::Height;
 use alloc::vec::Vec;
 
-/// A list of inputs or signers. That of a usual payment needs no allocation.
+/// A list of owners or signers. That of a usual payment needs no allocation.
 type Few<T> = smallvec::SmallVec<[T; 4]>;
 
 /// A transaction that passed every rule against some UTXO set.
@@ -149,7 +149,7 @@ fn check_inputs(body: &TransactionBody) -> Result<(), TransactionError> {
     if let Some(input) = body.outpoints().position(|outpoint| *outpoint == COINBASE_INPUT.outpoint) {
         return Err(TransactionError::CoinbaseInput { input });
     }
-    let mut sorted: Few<&OutPoint> = body.outpoints().collect();
+    let mut sorted: Vec<&OutPoint> = body.outpoints().collect();
     sorted.sort_unstable();
     first_misplaced(&sorted).map_or(Ok(()), |outpoint| Err(TransactionError::RepeatedInput(*outpoint)))
 }

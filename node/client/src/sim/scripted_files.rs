@@ -55,8 +55,10 @@ fn a_file_from_before_id_coins_is_refused_after_a_copy_has_cancelled_its_id() {
         wallet_at(world, "first").await.cancel_id("old", &options(false), &mut ()).await.unwrap();
         for (machine, again) in [(WATCH_ONLY, false), ("second", false), ("second", true)] {
             let result = wallet_at(world, machine).await.submit_checked(&file, again, WAIT, &mut ()).await;
-            assert!(matches!(result, Err(Error::Cancelled(_))), "{machine}: {result:?}");
+            assert!(result.unwrap_err().to_string().contains("lacks the coin of its id"), "{machine}");
         }
+        let result = wallet_at(world, WATCH_ONLY).await.draft(&order, &mut ()).await;
+        assert!(matches!(result, Err(Error::Unfinished { .. })), "{result:?}");
     });
 }
 
@@ -168,5 +170,46 @@ fn a_list_from_before_id_coins_ends_when_a_copy_without_its_parts_cancels_its_id
         upgrade(world).await;
         wallet_at(world, "second").await.cancel_id(lists::ID, &options(true), &mut ()).await.unwrap();
         assert!(first.pay_list(&list, &mut ()).await.unwrap_err().to_string().contains("was stopped"));
+    });
+}
+
+/// Such a copy took the list for begun, and so never read the coin that the publication had spent.
+#[test]
+fn a_copy_that_has_submitted_the_rest_of_an_old_list_does_not_pay_its_beginning_again() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let rows = Vec::from_iter(wages([TIME / 10; 3]).into_iter().map(|row| Row { to: Owner([10; 20]), ..row }));
+        let first = wallet_at(world, "first").await;
+        let mut progress = lists::progress(&first, Some(rows.clone())).await.unwrap();
+        progress.pay_next(&options(false), &mut ()).await.map_err(|failure| failure.error).unwrap();
+        drop(progress);
+        upgrade(world).await;
+        machines::publish(&first, false).await.unwrap();
+        let mut drafting = lists::progress(&first, None).await.unwrap();
+        let mut rest = drafting.draft(&options(false), usize::MAX, &mut ()).await.unwrap();
+        rest.sign(&KEYS[..1]);
+        let second = wallet_at(world, "second").await;
+        lists::submit(&second, &rest, false).await.unwrap();
+        let result = second.pay_list(&List::new(lists::ID, rows), &mut ()).await;
+        assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
+    });
+}
+
+/// Both knew one part, so each took the publication of the other for its own.
+#[test]
+fn copies_that_have_published_different_old_parts_do_not_repeat_those_of_the_other() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let rows = wages([TIME / 10; 3]);
+        let copies = [wallet_at(world, "first").await, wallet_at(world, "second").await];
+        for (wallet, row) in copies.iter().zip(&rows) {
+            wallet.pay_list(&List { again: true, ..List::new(lists::ID, vec![row.clone()]) }, &mut ()).await.unwrap();
+        }
+        upgrade(world).await;
+        for wallet in &copies {
+            machines::publish(wallet, true).await.unwrap();
+        }
+        for wallet in &copies {
+            let result = wallet.pay_list(&List::new(lists::ID, rows.clone()), &mut ()).await;
+            assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
+        }
     });
 }

@@ -167,8 +167,8 @@ fn after_its_publication_no_copy_pays_an_old_id_or_asks_about_a_new_one() {
     net.cli(&format!("--state-dir copy send {shop} 1 --id new")).fails_with("wallet publish");
     net.cli("--state-dir copy wallet publish --yes").fails_with("not recorded here");
     let asked = net.cli("wallet publish");
-    assert!(asked.code != 0 && asked.err.contains("2 id(s) in 1 transaction(s), fee 0.000"), "{}", asked.err);
-    assert!(net.cli("wallet publish --yes").ok().out.contains("published 2 id(s)"));
+    assert!(asked.code != 0 && asked.err.contains("257 id(s) in 2 transaction(s), fee 0.02"), "{}", asked.err);
+    assert!(net.cli("wallet publish --yes").ok().out.contains("published 257 id(s)"));
     assert!(net.cli("wallet publish").ok().out.contains("published 0 id(s)"));
 
     let (_node, _port, late) = net.join_late();
@@ -278,9 +278,11 @@ fn a_file_of_0_7_0_does_not_pay_an_id_that_was_cancelled_since() {
     // The cancellation prefers this coin, so that the file stays valid.
     net.send(RICH, &own, "1");
     let txid = net.cli("cancel --id x --force --json").json()["by"].as_str().unwrap().to_owned();
-    hot(&net, "submit file --again").fails_with("wallet export FILE");
+    hot(&net, "submit file --again").fails_with("repeat the command that drafted it");
+    let again = format!("send {shop} 4 --id x --unsigned new");
+    hot(&net, &again).fails_with("wallet export FILE");
     net.cli("wallet export public").ok();
-    hot(&net, "submit file --again").fails_with(&format!("was cancelled by {txid}"));
+    hot(&net, &again).fails_with(&txid);
     assert_eq!(net.money(&shop), 0);
 }
 
@@ -324,8 +326,8 @@ fn a_file_without_coins_is_drafted_again_once_the_network_has_them() {
         hot(&net, &format!("submit old-{file} --again")).fails_with("repeat the command that drafted it");
         sign(&net, line, file);
         hot(&net, &format!("submit {file}")).ok();
-        let old = net.cli(&format!("--keystore none submit old-{file}"));
-        assert_ne!(old.code, 0, "{}", old.out);
+        // Without a wallet, only the network stops it.
+        net.cli(&format!("submit old-{file}")).fails_with("spent");
     }
     assert_eq!((net.money(&shop), times_paid(&net, 300)), (5 * TIME, vec![1; 300]));
 }

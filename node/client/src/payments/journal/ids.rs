@@ -24,7 +24,6 @@ pub(crate) const BORROWED: &str = "borrowed";
 const PARTS: &str = ".parts";
 const FORGOTTEN: &str = ".forgotten";
 const TRIED: &str = ".tried";
-pub(super) const UNKNOWN: &str = ".unknown.tried";
 pub(super) const NAMED_ROWS: &str = "named-rows";
 const PUBLISHED: &str = "published";
 
@@ -49,6 +48,11 @@ pub(crate) struct IdPayment {
 
 pub(super) fn id_name(id: &str) -> String {
     format!("id-{}", digest(&id))
+}
+
+/// Returns the topic that has an attempt which may be what has spent the coin of an id.
+pub(crate) fn doubt_topic(id: &str) -> String {
+    format!("doubt-{}", digest(&id))
 }
 
 fn memo_name(memo: &[u8]) -> String {
@@ -220,11 +224,6 @@ impl Open<'_> {
     pub(crate) async fn was_tried(&self, id: &str) -> Result<bool, Error> {
         let has_record = self.records.iter().any(|record| record.facts.id.as_deref() == Some(id));
         Ok(has_record || self.read(&(id_name(id) + TRIED)).await?.is_some())
-    }
-
-    /// Returns whether an attempt [may have used](Journal::give_up) an id.
-    pub(crate) async fn has_given_up(&self, id: &str) -> Result<bool, Error> {
-        Ok(self.read(&(id_name(id) + UNKNOWN)).await?.is_some())
     }
 
     /// Returns the attempts of an id on this network that were [kept](keep_attempts).

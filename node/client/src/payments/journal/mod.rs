@@ -11,7 +11,7 @@
 //! | `done/id-HASH.parts/TXID` | the same, for each transaction of a list |
 //! | `done/id-HASH.forgotten/TXID` | an attempt without the id's coin that was forgotten |
 //! | `done/id-HASH.tried` | empty. A command has tried the id, and may have signed nothing |
-//! | `done/id-HASH.unknown.tried` | empty. The id's coin is spent, perhaps by an attempt from here |
+//! | `done/doubt-HASH` | the txid of an attempt that may be what has spent the coin of an id |
 //! | `done/memo-HASH/` | an entry for each id that has paid with a memo |
 //! | `done/named-rows/OWNER` | the first address of a wallet that has paid rows with ids of their own |
 //! | `done/TOPIC` | the txid that last paid a request, a refund or a list |
@@ -42,9 +42,9 @@ mod record;
 #[cfg(not(target_family = "wasm"))]
 mod succession;
 
-pub(crate) use ids::IdPayment;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use ids::{BORROWED, READS_AT_ONCE};
+pub(crate) use ids::{IdPayment, doubt_topic};
 pub(crate) use log::{Change, Entries};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use neighbours::may_have_used;
@@ -264,7 +264,6 @@ impl Journal {
     }
 
     /// Notes the transaction that last paid a topic.
-    #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn note_topic(&self, topic: &str, txid: Txid) -> Result<(), Error> {
         self.note(topic, &txid.to_string()).await
     }
@@ -280,13 +279,6 @@ impl Journal {
             ids::keep_attempts(&record, &mut entries);
             record.live().iter().for_each(|attempt| done(&mut entries, &attempt.txid().to_string(), FORGOTTEN));
         }
-        self.write(entries, &record, true).await
-    }
-
-    /// Removes the record of an id whose coin is spent, by its attempt or by another. Only that doubt is kept.
-    pub(crate) async fn give_up(&self, record: Record) -> Result<(), Error> {
-        let mut entries = Entries::new();
-        record.facts.id.iter().for_each(|id| done(&mut entries, &(ids::id_name(id) + ids::UNKNOWN), ""));
         self.write(entries, &record, true).await
     }
 

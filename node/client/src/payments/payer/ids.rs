@@ -23,7 +23,7 @@ use crate::chain::sending::{defeats, is_cancellation};
 use crate::keys::{IdKey, PUBLISHED, has_id_coin, id_coins};
 use crate::locks::locked;
 use crate::networks::RELAUNCH_SEPARATOR;
-use crate::payments::journal::{IdPayment, Open, Record};
+use crate::payments::journal::{IdPayment, Open, Record, doubt_topic};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::text::in_quotes;
@@ -189,7 +189,10 @@ impl Wallet {
             };
             // The guess has the coin too, so it can pay nothing twice, and nobody could ever finish its record.
             if let Some(record) = resumed.filter(|record| run.has_guessed(record)) {
-                self.journal.give_up(record).await?;
+                if let Some((id, guess)) = order.id.as_ref().zip(run.guessed) {
+                    self.journal.note_topic(&doubt_topic(id), guess).await?;
+                }
+                self.journal.remove(record).await?;
             }
             return Err(id_used(order.id.as_deref(), height));
         }

@@ -7,7 +7,7 @@ use super::earlier::is_guarded_request;
 use super::ids::id_used;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
-use crate::payments::journal::{Open, Record, Stage};
+use crate::payments::journal::{Open, Record, Stage, doubt_topic};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid};
@@ -105,18 +105,18 @@ impl Wallet {
         }
         let may_have_left = |record: &Record| record.live().iter().any(|attempt| Some(attempt.txid()) != unsigned);
         let Some(record) = live_record(&open, order, &may_have_left) else {
-            if let Some(id) = &order.id
-                && open.has_given_up(id).await?
-            {
-                return Err(id_used(Some(id), None).into());
-            }
             // No transaction for this order is pending. But this call may have failed while it waited for a concurrent
             // one that paid the same request, and must then report the request as paid.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
-            let paid = if may_be_paid { open.payment_of(&order.released_key()).await? } else { None };
+            // And an attempt whose record is gone may have used the id.
+            let id = order.id.as_deref().filter(|_| !matches!(error, Error::Usage { .. }));
+            let topic = if may_be_paid { Some(order.released_key()) } else { id.map(doubt_topic) };
+            let paid = if let Some(topic) = topic { open.payment_of(&topic).await? } else { None };
+            let error =
+                paid.map_or(error, |txid| if may_be_paid { Error::AlreadyPaid(txid) } else { id_used(id, None) });
             let rival = open.records.iter().find(|record| order.id.is_some() && record.has_id_of(order));
             let txid = spender.or(rival.and_then(Record::latest).map(Transaction::txid));
-            return Err(PayFailure { txid, ..paid.map_or(error, Error::AlreadyPaid).into() });
+            return Err(PayFailure { txid, ..error.into() });
         };
         if order.id.is_some() || order.is_once() {
             return Err(not_final(record, error));

@@ -148,7 +148,8 @@ impl Wallet {
         }
         // The attempts of a list that was corrected twice may differ in their rows and in their money.
         let is_beside = |new: &Transaction| record.live().iter().any(|old| !shares_coin(&old.body, &new.body));
-        if order.id.is_some() && order.part.is_some() && attempt.as_ref().is_some_and(is_beside) {
+        let is_of_list = cfg!(not(target_family = "wasm")) && order.id.is_some() && order.part.is_some();
+        if is_of_list && attempt.as_ref().is_some_and(is_beside) {
             return Err(unfinished(&record, "is one of the tries for rows that the list had before"));
         }
         let is_repeated = attempt.as_ref().is_none_or(|attempt| record.has(attempt.txid()));

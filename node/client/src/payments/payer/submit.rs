@@ -1,10 +1,8 @@
 //! Sends signed drafts. Anybody may, and a wallet that does records their ids.
 
-use super::ids::id_used;
 use super::old_ids::pays_order;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
-use crate::chain::ids::IdUse;
 use crate::chain::sending::{Settled, is_cancellation, rejected};
 use crate::keys::{Draft, has_id_coin, shares_id, unsigned};
 use crate::payments::journal::{Author, Open, Record, Stage};
@@ -170,9 +168,15 @@ impl Wallet {
         let recorded =
             self.journal.peek().await?.records.iter().find(|it| it.has(txid)).and_then(|it| it.facts.id.clone());
         if let Some(id) = submission.id.or(recorded.as_deref()) {
-            if let Err(refusal) = Box::pin(self.refuse_uncoined(id, transaction)).await {
-                // The file may have been submitted before, and its id published since.
-                self.chain.winner(std::slice::from_ref(transaction)).await.ok_or(refusal)?;
+            // It would not conflict with the payment of a copy, which may be under way unseen.
+            if !has_id_coin(&transaction.body)
+                && self.regime().await?.has_coins()
+                && self.chain.winner(std::slice::from_ref(transaction)).await.is_none()
+            {
+                return Err(Error::Limit(format!(
+                    "{txid} lacks the coin of its id. It can become final until a new file replaces it: repeat the \
+                     command that drafted it, with the same state directory"
+                )));
             }
             // The rule for old ids needs the search for addresses with which an order starts.
             if submission.is_first {
@@ -234,25 +238,6 @@ impl Wallet {
                 Ok(paid)
             }
         }
-    }
-
-    /// Fails if a transaction lacks the coin of its id although the network has such coins. It would not conflict with
-    /// that of a copy, which may be under way unseen.
-    async fn refuse_uncoined(&self, id: &str, transaction: &Transaction) -> Result<(), Error> {
-        if has_id_coin(&transaction.body) || !self.regime().await?.has_coins() {
-            return Ok(());
-        }
-        Err(match self.chain.id_uses(&self.id_coins(&[id.to_owned()])?).await?.pop() {
-            None | Some(IdUse::Unspent) => Error::Limit(format!(
-                "{} lacks the coin of its id, so a copy of the wallet could pay that too; repeat the command that \
-                 drafted it",
-                transaction.txid()
-            )),
-            Some(IdUse::Pending(txid)) => Error::Unfinished { txid, why: "has the id of this file".to_owned() },
-            Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => Error::Cancelled(paid.txid),
-            Some(IdUse::Final(paid)) => Error::AlreadyPaid(paid.txid),
-            Some(IdUse::Unknown(height)) => id_used(Some(id), height),
-        })
     }
 
     /// Returns the record that a transaction from another copy of the wallet is to enter, if it needs one. Fails if its

@@ -244,10 +244,7 @@ impl Progress<'_> {
             .iter()
             .any(|transaction| pays_order(&transaction.body) && !self.fees.contains_key(&transaction.txid()))
         {
-            // The cancellation of a copy may share no coin with the file of a list from before rule set 5.
-            if self.uncoined_parts > 0 || transactions.iter().any(|transaction| !has_id_coin(&transaction.body)) {
-                Box::pin(self.read_chain()).await?;
-            }
+            Box::pin(self.read_plain_id()).await?;
             self.ensure_may_go_on()?;
             self.refuse_overtaken(transactions)?;
             self.files.save_draft(transactions).await?;

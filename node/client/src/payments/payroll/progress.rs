@@ -34,7 +34,9 @@ pub(crate) struct Progress<'a> {
     /// Whether the list has paid rows itself.
     pub(super) has_begun: bool,
     /// Number of its parts that have no id coins.
-    pub(super) uncoined_parts: usize,
+    uncoined_parts: usize,
+    /// Whether it has a part from another network or other keys, whose coins say nothing here.
+    has_foreign_parts: bool,
     /// The final cancellations under the list's id, and whether each needs no further one.
     pub(super) cancellations: BTreeMap<Txid, bool>,
     /// Whether a version up to 0.7.0 has stopped the list.
@@ -109,6 +111,7 @@ impl<'a> Progress<'a> {
             spent: BTreeSet::new(),
             has_begun: false,
             uncoined_parts: 0,
+            has_foreign_parts: false,
             cancellations: BTreeMap::new(),
             was_stopped: files.was_stopped().await?,
             is_single: false,
@@ -150,6 +153,7 @@ impl<'a> Progress<'a> {
     /// Returns the ids that no copy may pay any more.
     pub(crate) fn used_ids(&self) -> Vec<String> {
         let mut ids = self.tally.paid_ids();
+        ids.extend(self.tally.closing_ids());
         if self.is_stopped() && (self.has_begun || self.tally.is_named()) {
             ids.extend(self.tally.named_unpaid().map(|(.., name)| name));
         }
@@ -165,8 +169,7 @@ impl<'a> Progress<'a> {
     pub(super) fn opening(&self) -> Option<String> {
         let id = opening_id(&self.tally.id, self.uncoined_parts);
         let is_spent = |coins: Vec<OutPoint>| coins.iter().all(|coin| self.spent.contains(coin));
-        // A part under other keys has spent another coin.
-        let has_opened = self.has_begun && self.uncoined_parts == 0;
+        let has_opened = self.has_begun && self.has_foreign_parts && self.uncoined_parts == 0;
         (!has_opened && !self.wallet().id_coins(std::slice::from_ref(&id)).is_ok_and(is_spent)).then_some(id)
     }
 
@@ -238,8 +241,8 @@ impl<'a> Progress<'a> {
         }
         for done in payments {
             self.note(&done.paid, done.key != BORROWED);
-            // The coins of another network, or of other keys, say nothing here.
             if done.is_foreign || !self.wallet().is_own(&done.paid.body) {
+                self.has_foreign_parts = true;
                 self.cancellations.entry(done.paid.txid).and_modify(|is_enough| *is_enough = true);
             }
         }
@@ -374,14 +377,7 @@ impl<'a> Progress<'a> {
         if let Some(opening) = self.opening().filter(|_| !self.is_stopped()) {
             self.read_beginning(opening).await?;
         }
-        // A copy that lacks the parts without coins knows only the plain id, and may have cancelled that.
-        if self.uncoined_parts > 0 && !self.is_stopped() {
-            let coins = wallet.id_coins(std::slice::from_ref(&self.tally.id))?;
-            match wallet.chain().id_uses(&coins).await?.pop() {
-                Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => self.learn(&paid, true).await?,
-                _ => {}
-            }
-        }
+        self.read_plain_id().await?;
         // No numbered row can be paid before the list has begun.
         if self.is_single || !self.has_begun && !self.tally.is_named() {
             return Ok(());
@@ -402,6 +398,18 @@ impl<'a> Progress<'a> {
                 let what = format!("the id of {}", lines(unknown.iter().map(|(at, _)| self.tally.line(*at))));
                 Err(Error::IdUsed { what, height: *height })
             }
+            _ => Ok(()),
+        }
+    }
+
+    /// Learns of a cancellation by a copy that lacks the parts without coins, and so knows only the list's plain id.
+    pub(super) async fn read_plain_id(&mut self) -> Result<(), Error> {
+        let wallet = self.wallet();
+        if self.uncoined_parts == 0 || self.is_stopped() || !wallet.regime().await?.has_coins() {
+            return Ok(());
+        }
+        match wallet.chain().id_uses(&wallet.id_coins(std::slice::from_ref(&self.tally.id))?).await?.pop() {
+            Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => self.learn(&paid, true).await,
             _ => Ok(()),
         }
     }

@@ -45,6 +45,8 @@ pub(crate) struct Tally {
     counts: BTreeMap<Owner, usize>,
     /// The coins of those rows.
     pub(super) numbered: BTreeSet<OutPoint>,
+    /// The payees of the parts without coins.
+    uncoined: BTreeSet<Owner>,
     /// The rows with ids of their own, by the coins that they have or had.
     by_coin: BTreeMap<Txid, usize>,
     pub(super) strays: Vec<Stray>,
@@ -69,6 +71,7 @@ impl Tally {
             unpaid: rows.iter().zip(0..).map(|(row, at)| place(row, at)).collect(),
             counts: BTreeMap::new(),
             numbered: BTreeSet::new(),
+            uncoined: BTreeSet::new(),
             strays: Vec::new(),
             news: Vec::new(),
             rows,
@@ -119,6 +122,7 @@ impl Tally {
             } else {
                 *self.counts.entry(payee).or_default() += usize::from(coin.is_some());
                 self.numbered.extend(coin);
+                self.uncoined.extend(coin.is_none().then_some(payee));
                 let equal = |at| (body.memo.clone(), payee, output.amount, at);
                 self.unpaid.range(equal(0)..=equal(usize::MAX)).next().map(|(.., at)| *at)
             };
@@ -177,6 +181,14 @@ impl Tally {
     pub(crate) fn paid_ids(&self) -> Vec<String> {
         let numbered = self.counts.iter().flat_map(|(payee, count)| (0..*count).map(|at| row_id(&self.id, *payee, at)));
         numbered.chain(self.rows().filter_map(|(row, txid)| txid.and(row.id.clone()))).collect()
+    }
+
+    /// Returns the next id of each payee who was paid without a coin, and is owed nothing more. A copy that lacks that
+    /// payment would repeat it under this id.
+    pub(super) fn closing_ids(&self) -> Vec<String> {
+        let owed = BTreeSet::from_iter(self.unpaid().map(|(_, row)| row.to));
+        let next = |payee: &Owner| row_id(&self.id, *payee, self.counts.get(payee).copied().unwrap_or_default());
+        self.uncoined.difference(&owed).map(next).collect()
     }
 
     /// Returns the orders that pay the rest, with the fees and the waiting time of `options`. The first spends the
