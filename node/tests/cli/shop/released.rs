@@ -108,25 +108,43 @@ fn a_repair_finds_version_13_from_the_blocks_if_the_file_that_stated_it_is_gone_
     assert!(db("stats").contains("layout 13"));
 }
 
-#[test]
-fn blocks_13_a_group_and_its_half_signed_list_continue() {
-    let home = with_group();
-    let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
-    node.await_blocks(2);
-    let cli = |line: &str| run(&mut client(home.path(), &node, line)).ok();
-    let stored = cli("--json gettransaction 7e3689782d6f5ed08b9f5f296557449017f2b7012ba5c9b99fb6522cfe356a95").json();
-    assert_eq!(stored["groups"][0]["need"], 2);
-
-    cli("--keystore cat.json sign list.json --yes");
-    // For minutes, the blocks continue the stored dates (B-12). Until then, the wallet would wait for a current node.
-    let current = liar_before(node.rpc().trim_start_matches("http://").parse().unwrap(), |_, honest| {
+/// Returns a URL at which a stored chain seems current. For minutes, its blocks continue the stored dates (B-12).
+fn dated_today(node: &Node) -> String {
+    liar_before(node.rpc().trim_start_matches("http://").parse().unwrap(), |_, honest| {
         let mut answer = honest();
         let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
         for tip in ["/result/time_ms", "/result/tip/time_ms"] {
             answer.pointer_mut(tip).into_iter().for_each(|time_ms| *time_ms = now_ms.into());
         }
         answer
-    });
+    })
+}
+
+#[test]
+fn under_rule_set_5_the_half_signed_list_of_0_7_0_is_drafted_again() {
+    let home = with_group();
+    let node = Node::start(&mut Node::command(&home.path().join("net/node-1")));
+    let cli = |line: &str| run(&mut client(home.path(), &node, line));
+    until("rule set 5", || cli("--json getblockchaininfo").json()["rules"]["set"] == 5);
+    cli("--keystore cat.json sign list.json --yes").ok();
+    let team = format!("--keystore team.json --rpc {}", dated_today(&node));
+    cli(&format!("{team} submit list.json")).fails_with("repeat the command that drafted it");
+    cli(&format!("{team} send-many list.csv --id payroll --yes --unsigned new.json")).ok();
+    let shown = cli("--keystore cat.json sign new.json --yes").ok().err;
+    assert!(shown.contains("pays the id \"payroll\""), "{shown}");
+}
+
+#[test]
+fn blocks_13_a_group_and_its_half_signed_list_continue() {
+    let home = with_group();
+    let node = Node::start(Node::command(&home.path().join("net/node-1")).env("TIMED_CONSENSUS__RULES_MAX", "4"));
+    node.await_blocks(2);
+    let cli = |line: &str| run(&mut client(home.path(), &node, line)).ok();
+    let stored = cli("--json gettransaction 7e3689782d6f5ed08b9f5f296557449017f2b7012ba5c9b99fb6522cfe356a95").json();
+    assert_eq!(stored["groups"][0]["need"], 2);
+
+    cli("--keystore cat.json sign list.json --yes");
+    let current = dated_today(&node);
     cli(&format!("--keystore team.json --rpc {current} submit list.json"));
     // With its file of rows, version 0.7.0 would miss the later parts, and pay them again.
     let old_rows = run(timecoin_harness::command("find").args([".", "-name", "rows.json"]).current_dir(&home));
