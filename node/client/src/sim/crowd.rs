@@ -30,7 +30,7 @@ struct Crowd<'a> {
     results: RefCell<BTreeMap<usize, Txid>>,
 }
 
-/// The storage of a program. As [`Wallet::pay`] says, only that outlasts a crash if the order has no id.
+/// The result that a program has saved. A crash can lose the return value of an order without an id ([`Wallet::pay`]).
 #[derive(Default)]
 struct Stored(Option<Txid>);
 

@@ -142,7 +142,7 @@ fn the_rest_of_a_copys_file_is_refused_where_its_rows_were_paid_from_other_coins
     });
 }
 
-/// The second part had taken the count of the payee's rows to one, so nobody asked for the coin of number 0.
+/// A copy that knew only a payee's row 1 counted one paid row, took it for row 0, and so never read the coin of row 0.
 #[test]
 fn a_copy_that_knows_only_a_later_part_calls_no_earlier_row_unpaid() {
     play(0, async |world| {
@@ -173,7 +173,8 @@ fn a_list_from_before_id_coins_ends_when_a_copy_without_its_parts_cancels_its_id
     });
 }
 
-/// Such a copy took the list for begun, and so never read the coin that the publication had spent.
+/// A copy that knew only a later part took the list for begun, and so never read the list's coin, which the publication
+/// had spent.
 #[test]
 fn a_copy_that_has_submitted_the_rest_of_an_old_list_does_not_pay_its_beginning_again() {
     play_under(Rules::Upgraded, 0, async |world| {
@@ -194,7 +195,7 @@ fn a_copy_that_has_submitted_the_rest_of_an_old_list_does_not_pay_its_beginning_
     });
 }
 
-/// Both knew one part, so each took the publication of the other for its own.
+/// Two copies that each knew one old part derived the same coin for the list, and no publication had spent it.
 #[test]
 fn copies_that_have_published_different_old_parts_do_not_repeat_those_of_the_other() {
     play_under(Rules::Upgraded, 0, async |world| {

@@ -306,7 +306,7 @@ fn a_row_that_is_added_to_an_old_list_is_paid_once_whatever_a_copy_has_accepted(
     assert_eq!(net.money(&shop), 3 * TIME);
 }
 
-/// Regression test: such a file was submitted while a copy paid the same rows with their coins.
+/// Regression test: a file without id coins was submitted while a copy paid the same rows with their coins.
 #[test]
 fn a_file_without_coins_is_drafted_again_once_the_network_has_them() {
     let mut net = Net::without_ids();

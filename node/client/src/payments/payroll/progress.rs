@@ -33,9 +33,9 @@ pub(crate) struct Progress<'a> {
     pub(super) spent: BTreeSet<OutPoint>,
     /// Whether the list has paid rows itself.
     pub(super) has_begun: bool,
-    /// Number of its parts that have no id coins.
+    /// Number of the list's parts that have no id coins.
     uncoined_parts: usize,
-    /// Whether it has a part from another network or other keys, whose coins say nothing here.
+    /// Whether the list has a part from another network or other keys, whose coins say nothing here.
     has_foreign_parts: bool,
     /// The final cancellations under the list's id, and whether each needs no further one.
     pub(super) cancellations: BTreeMap<Txid, bool>,
@@ -359,7 +359,8 @@ impl<'a> Progress<'a> {
         };
         let (rows, names) = self.tally.named_unpaid().map(|(at, _, name)| (at, name)).unzip();
         let mut open = with_coins(rows, names)?;
-        // A file or a lying node can show a later part without an earlier one, whose numbers then pass for known.
+        // A submitted file or a lying node can reveal a later part without an earlier one. The count of paid rows then
+        // gives an unpaid row a number that is known to be spent, so the lower numbers must be checked too.
         if let Some(&(at, ..)) = open.iter().find(|(.., coin)| self.tally.numbered.contains(coin)) {
             let lower = self.tally.paid_ids();
             open.extend(with_coins(vec![at; lower.len()], lower)?);

@@ -19,7 +19,7 @@ pub(crate) fn row_id(list: &str, payee: Owner, number: usize) -> String {
     format!("{list}\n{payee}\n{number}")
 }
 
-/// Returns the id with which a list begins to spend coins, after some `parts` without them. It must never change either.
+/// Returns the id of a list's own coin, after some `parts` without coins. Spent coins depend on this never changing.
 pub(super) fn opening_id(list: &str, parts: usize) -> String {
     if parts == 0 { list.to_owned() } else { format!("{list}\n{parts}") }
 }
@@ -43,7 +43,7 @@ pub(crate) struct Tally {
     unpaid: BTreeSet<Place>,
     /// Number of each payee's rows that are paid with coins. Copies may differ in the other parts that they know.
     counts: BTreeMap<Owner, usize>,
-    /// The coins of those rows.
+    /// The id coins that paid rows without ids of their own have spent.
     pub(super) numbered: BTreeSet<OutPoint>,
     /// The payees of the parts without coins.
     uncoined: BTreeSet<Owner>,
