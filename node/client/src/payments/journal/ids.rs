@@ -50,7 +50,7 @@ pub(super) fn id_name(id: &str) -> String {
     format!("id-{}", digest(&id))
 }
 
-/// Returns the topic that has an attempt which may be what has spent the coin of an id.
+/// Returns the name of the entry that keeps the txid of an attempt which may have spent an id's coin.
 pub(crate) fn doubt_topic(id: &str) -> String {
     format!("doubt-{}", digest(&id))
 }

@@ -108,7 +108,7 @@ impl Wallet {
             // No transaction for this order is pending. But this call may have failed while it waited for a concurrent
             // one that paid the same request, and must then report the request as paid.
             let may_be_paid = is_guarded_request(order) && (matches!(error, Error::Busy) || error.is_of_one_node());
-            // And an attempt whose record is gone may have used the id.
+            // For an order with an id, an attempt whose record was removed may have paid it, so the outcome is unknown.
             let id = order.id.as_deref().filter(|_| !matches!(error, Error::Usage { .. }));
             let topic = if may_be_paid { Some(order.released_key()) } else { id.map(doubt_topic) };
             let paid = if let Some(topic) = topic { open.payment_of(&topic).await? } else { None };

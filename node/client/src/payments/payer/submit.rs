@@ -168,7 +168,7 @@ impl Wallet {
         let recorded =
             self.journal.peek().await?.records.iter().find(|it| it.has(txid)).and_then(|it| it.facts.id.clone());
         if let Some(id) = submission.id.or(recorded.as_deref()) {
-            // It would not conflict with the payment of a copy, which may be under way unseen.
+            // A transaction without the id's coin would not conflict with a copy's payment, which may be under way.
             if !has_id_coin(&transaction.body)
                 && self.regime().await?.has_coins()
                 && self.chain.winner(std::slice::from_ref(transaction)).await.is_none()
