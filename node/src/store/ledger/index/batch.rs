@@ -6,7 +6,8 @@ use std::ops::Range;
 /// Rows in memory, with their values in one buffer.
 #[derive(Debug, Default)]
 pub struct Batch<const N: usize> {
-    rows: Vec<([u8; N], Range<usize>)>,
+    /// Each key with the place of its value. Narrow numbers leave less to move in a sort.
+    rows: Vec<([u8; N], Range<u32>)>,
     values: Vec<u8>,
 }
 
@@ -19,8 +20,12 @@ impl<const N: usize> Batch<N> {
     /// Adds a row, whose value is in redb's encoding.
     #[inline]
     pub fn push(&mut self, key: [u8; N], value: &[u8]) {
-        self.rows.push((key, self.values.len()..self.values.len() + value.len()));
+        let start = self.values.len();
         self.values.extend_from_slice(value);
+        match (u32::try_from(start), u32::try_from(self.values.len())) {
+            (Ok(start), Ok(end)) => self.rows.push((key, start..end)),
+            _ => unreachable!("no batch has more than the rows of one checkpoint"),
+        }
     }
 
     pub fn len(&self) -> usize {
@@ -34,6 +39,11 @@ impl<const N: usize> Batch<N> {
     pub fn clear(&mut self) {
         self.rows.clear();
         self.values.clear();
+    }
+
+    /// Removes the first rows. Their values keep their memory.
+    pub(super) fn remove_first(&mut self, count: usize) {
+        self.rows.drain(..count);
     }
 
     pub fn sort(&mut self) {
@@ -53,7 +63,7 @@ impl<const N: usize> Batch<N> {
     #[inline]
     pub(super) fn row(&self, at: usize) -> Option<(&[u8; N], &[u8])> {
         let (key, place) = self.rows.get(at)?;
-        Some((key, self.values.get(place.clone())?))
+        Some((key, self.values.get(place.start as usize..place.end as usize)?))
     }
 
     /// Returns the rows at some positions.

@@ -62,6 +62,14 @@ impl<'a, const N: usize> Merged<'a, N> {
         Ok(Self { cursors, start: start.cloned(), end: end.cloned(), order })
     }
 
+    /// Exchanges `rows` for those that the newest run has read ahead and not yet given.
+    pub(super) fn swap_newest(&mut self, rows: &mut Batch<N>) {
+        if let Some(newest) = self.cursors.first_mut() {
+            newest.rows.remove_first(std::mem::take(&mut newest.at));
+            std::mem::swap(&mut newest.rows, rows);
+        }
+    }
+
     /// Returns the number of rows that each run has given so far, newest first.
     pub(super) fn passed(&self) -> impl Iterator<Item = Count> {
         self.cursors.iter().map(|cursor| cursor.passed)

@@ -28,21 +28,26 @@ pub(super) fn extend<const N: usize>(
 }
 
 /// Goes on with the merge of a group, for about `budget` rows. A tombstone in the oldest group has nothing left to hide.
+///
+/// `unwritten` has the rows of the newest input, if its table is still empty. It loses those that are merged.
 pub(super) fn advance<const N: usize, V: Value + 'static>(
     write: &mut SteppedWrite<'_>,
     index: Index<N, V>,
     group: &mut Group,
     is_oldest: bool,
     mut budget: u64,
+    unwritten: &mut Batch<N>,
 ) -> Result<(), redb::Error> {
     let name = index.name();
-    let left: u64 = group.inputs.iter().map(|input| input.count.rows).sum();
-    let rows = usize::try_from(left.min(budget).min(PIECE_ROWS)).unwrap_or_default();
+    let sum = |part: fn(Count) -> u64| group.inputs.iter().map(|input| part(input.count)).sum::<u64>();
+    // In the oldest group, each tombstone vanishes together with a row.
+    let lasting = sum(|count| count.rows).saturating_sub(if is_oldest { 2 * sum(|count| count.tombstones) } else { 0 });
+    let rows = usize::try_from(lasting.min(budget).min(PIECE_ROWS)).unwrap_or_default();
     let mut piece = Batch::with_capacity(rows, V::fixed_width().unwrap_or(UTXO_BYTES_TYPICAL));
     while !group.inputs.is_empty() && budget > 0 {
         let rows = budget.min(PIECE_ROWS);
         budget -= rows;
-        let last = take(write, index, group, is_oldest, rows, &mut piece)?;
+        let last = take(write, index, group, is_oldest, rows, unwritten, &mut piece)?;
         extend(write, &group.run.table_name(name), &piece)?;
         match last {
             Some(last) => {
@@ -67,11 +72,14 @@ fn take<const N: usize, V: Value + 'static>(
     group: &mut Group,
     is_oldest: bool,
     rows: u64,
+    unwritten: &mut Batch<N>,
     piece: &mut Batch<N>,
 ) -> Result<Option<[u8; N]>, redb::Error> {
     let open = |input: &Run| WriteTable::<N, V>::write(transaction, index.name(), *input);
     let tables = group.inputs.iter().rev().map(open).collect::<Result<Vec<_>, _>>()?;
     let mut merged = Merged::new(&tables, all_keys(), Order::Ascending)?;
+    let has_unwritten = !unwritten.is_empty();
+    merged.swap_newest(unwritten);
     let mut last = None;
     piece.clear();
     for _ in 0..rows {
@@ -85,6 +93,10 @@ fn take<const N: usize, V: Value + 'static>(
             piece.push(found.key, found.value);
             group.run.count.add(is_tombstone);
         }
+    }
+    // Rows that were read ahead from a table are still there.
+    if has_unwritten {
+        merged.swap_newest(unwritten);
     }
     for (input, passed) in group.inputs.iter_mut().rev().zip(merged.passed()) {
         input.count.subtract(passed);

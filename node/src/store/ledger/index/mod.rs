@@ -109,12 +109,16 @@ pub fn insert<const N: usize, V: Value + 'static>(
     batch.rows(0..batch.len()).for_each(|(_, value)| count.add(is_tombstone::<V>(value)));
     let (mut manifest, _) = manifest_of(write, index)?;
     let run = manifest.push(count, Vec::new());
-    merge::extend(write, &run.table_name(index.name()), &batch)?;
-    drop(batch);
-    merge::finish(write, index, run)?;
     manifest.begin_merge();
+    let newest = manifest.groups.len() - 1;
     for (at, group) in manifest.groups.iter_mut().enumerate() {
-        merge::advance(write, index, group, at == 0, MERGED_PER_ROW * count.rows)?;
+        let unwritten = if at == newest { &mut batch } else { &mut Batch::default() };
+        merge::advance(write, index, group, at == 0, MERGED_PER_ROW * count.rows, unwritten)?;
+    }
+    // A merge takes the new rows from memory, so only those that it has left are written as a run.
+    if let Some(&rest) = manifest.runs().find(|rest| rest.number == run.number) {
+        merge::extend(write, &rest.table_name(index.name()), &batch)?;
+        merge::finish(write, index, rest)?;
     }
     manifest.store(write, index.name())
 }

@@ -7,6 +7,10 @@ use super::{Order, is_tombstone};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table, TableDefinition, Value, WriteTransaction};
 use std::ops::{Bound, Range};
 
+/// Number of chunks that one cursor inserts. It collects them behind the table's last chunk, in a buffer that grows by
+/// doubling. So they fill 128 kB, which stay in the processor's cache; redb itself would go on to 2 MB.
+const CHUNKS_PER_CURSOR: usize = 31;
+
 type Key<const N: usize> = &'static [u8; N];
 type Bytes = &'static [u8];
 
@@ -169,12 +173,15 @@ pub(super) fn append_chunks<const N: usize>(
     chunks: &[Range<usize>],
 ) -> Result<(), redb::Error> {
     let mut table = transaction.open_table(TableDefinition::<Key<N>, Bytes>::new(name))?;
-    let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
     let mut bytes = Vec::new();
-    for positions in chunks {
-        if let Some(last) = encode(batch, positions.clone(), &mut bytes) {
-            end.insert_before(last, bytes.as_slice())?;
+    for chunks in chunks.chunks(CHUNKS_PER_CURSOR) {
+        let mut end = table.upper_bound_mut(Bound::<&[u8; N]>::Unbounded)?;
+        for positions in chunks {
+            if let Some(last) = encode(batch, positions.clone(), &mut bytes) {
+                end.insert_before(last, bytes.as_slice())?;
+            }
         }
+        end.close()?;
     }
-    Ok(end.close()?)
+    Ok(())
 }

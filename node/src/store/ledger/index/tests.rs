@@ -71,7 +71,7 @@ fn force_merge(write: &mut SteppedWrite<'_>, count: usize, rows: u64) -> Result<
     let start = manifest.groups.len() - free;
     let inputs = manifest.groups.drain(start..).map(|group| group.run).collect();
     manifest.push(Count::default(), inputs);
-    merge::advance(write, INDEX, &mut manifest.groups[start], start == 0, rows)?;
+    merge::advance(write, INDEX, &mut manifest.groups[start], start == 0, rows, &mut Batch::default())?;
     manifest.store(write, INDEX.name())
 }
 
