@@ -56,14 +56,17 @@ pub(super) fn hash_each<T: Encode>(domain: Domain, values: &[T]) -> Vec<[u8; 32]
     for values in values.chunks(LANES) {
         // Eight lanes take as long as three single hashes.
         match (values.len() >= 3).then(|| blocks(values, &mut encoded)).flatten() {
-            Some((blocks, length)) => {
-                let lanes = dispatch!(Level::new(), simd => hash_blocks(simd, domain, &blocks, length));
-                hashes.extend(lanes.into_iter().take(values.len()));
-            }
+            Some((blocks, length)) => hashes.extend(hash_lanes(domain, &blocks, length).into_iter().take(values.len())),
             None => hashes.extend(values.iter().map(|value| hash_of(domain, value))),
         }
     }
     hashes
+}
+
+/// Runs [`hash_blocks`] with the best instructions. It is not generic, since each copy of it takes seconds to compile.
+#[inline(never)]
+fn hash_lanes(domain: Domain, blocks: &[[u8; BLOCK_BYTES]; LANES], length: usize) -> [[u8; 32]; LANES] {
+    dispatch!(Level::new(), simd => hash_blocks(simd, domain, blocks, length))
 }
 
 /// Encodes each value into a block, and returns their length. Returns `None` unless they fit and are equally long.

@@ -59,7 +59,7 @@ pub fn build_block(
 ) -> Result<(Block, BlockDelta), Unavailable> {
     let BlockParts { parent_commit, transactions, seals, evidence } = parts;
     let mut execution = Execution::new(utxos, state, params, transactions.len());
-    let mut included = Vec::new();
+    let mut included = Vec::with_capacity(transactions.len().min(state.rules.limits().block_transactions_max));
     for transaction in transactions {
         if execution.is_full() {
             break;

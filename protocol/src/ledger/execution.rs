@@ -48,6 +48,8 @@ pub(super) struct Execution<'a, U> {
     made: HashMap<Txid, Range<usize>>,
     /// The outputs spent so far, each with the position of its spender in `effect.txids`.
     spenders: HashMap<OutPoint, usize>,
+    /// The last transfer's list of inputs, whose memory the next one reuses.
+    spare: Vec<(OutPoint, Utxo)>,
     pub(super) effect: Effect,
 }
 
@@ -79,6 +81,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
             unbonding_blocks: state.rules.with(params).params.unbonding_blocks,
             made: HashMap::with_capacity(expected),
             spenders: HashMap::with_capacity(expected),
+            spare: Vec::new(),
             effect: Effect { created, spent, txids, ..Effect::default() },
         }
     }
@@ -96,7 +99,8 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
             return Err(BlockError::TooManyBytes(total).into()); // block size limit (B-4)
         }
         let height = self.state.height.next();
-        let checked = spend(transaction, form, height, self.unbonding_blocks, |outpoint| self.find(outpoint));
+        let spare = core::mem::take(&mut self.spare);
+        let checked = spend(transaction, form, height, self.unbonding_blocks, spare, |outpoint| self.find(outpoint));
         let checked = Stop::split(checked).map_err(Stop::Storage)?;
         let transfer = checked.map_err(|error| self.blame(transaction, error))?;
         // Sums must fit 64 bits (L-3).
@@ -108,6 +112,7 @@ impl<'a, U: UtxoSet> Execution<'a, U> {
         self.take(&transfer);
         self.make(transfer.txid, &transaction.body.outputs, false);
         self.effect.txids.push(transfer.txid);
+        self.spare = transfer.spent;
         Ok(())
     }
 

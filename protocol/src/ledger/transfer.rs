@@ -56,7 +56,7 @@ pub fn check_transfer(
     let params = state.rules.with(params).params;
     let checked = form(transaction, state)
         .map_err(Stop::Rule)
-        .and_then(|form| spend(transaction, form, state.height.next(), params.unbonding_blocks, utxo));
+        .and_then(|form| spend(transaction, form, state.height.next(), params.unbonding_blocks, Vec::new(), utxo));
     Stop::split(checked)
 }
 
@@ -73,16 +73,18 @@ pub(crate) fn form(transaction: &Transaction, state: &ChainState) -> Result<Form
     check_fee(body, bytes, state)
 }
 
-/// Checks the rules about the outputs spent, for a transaction that passed [`form`].
+/// Checks the rules about the outputs spent, for a transaction that passed [`form`]. `spent` only lends its memory.
 pub(super) fn spend(
     transaction: &Transaction,
     Form { bytes, fee, burned }: Form,
     next_height: Height,
     unbonding_blocks: u64,
+    mut spent: Vec<(OutPoint, Utxo)>,
     mut utxo: impl FnMut(&OutPoint) -> Result<Option<Utxo>, Unavailable>,
 ) -> Result<Transfer, Stop<TransactionError>> {
     let body = &transaction.body;
-    let mut spent = Vec::with_capacity(body.inputs.len());
+    spent.clear();
+    spent.reserve_exact(body.inputs.len());
     for input in &body.inputs {
         let found = utxo(&input.outpoint).map_err(Stop::Storage)?;
         let entry = found.ok_or(TransactionError::MissingInput(input.outpoint))?;
