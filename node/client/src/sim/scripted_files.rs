@@ -57,6 +57,8 @@ fn a_file_from_before_id_coins_is_refused_after_a_copy_has_cancelled_its_id() {
             let result = wallet_at(world, machine).await.submit_checked(&file, again, WAIT, &mut ()).await;
             assert!(result.unwrap_err().to_string().contains("lacks the coin of its id"), "{machine}");
         }
+        let without_wallet = wallet_at(world, "second").await.chain().submit(&file, WAIT, &mut ()).await;
+        assert!(without_wallet.unwrap_err().to_string().contains("lacks the coin of its id"));
         let result = wallet_at(world, WATCH_ONLY).await.draft(&order, &mut ()).await;
         assert!(matches!(result, Err(Error::Unfinished { .. })), "{result:?}");
     });

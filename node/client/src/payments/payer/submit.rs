@@ -9,6 +9,7 @@ use crate::payments::journal::{Author, Open, Record, Stage};
 use crate::payments::order::{Kind, list_id, without_change};
 use crate::{Chain, Error, Order, Paid, Remedy};
 use std::time::Duration;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
 /// The way to send one transaction of a draft.
@@ -41,7 +42,7 @@ impl Chain {
     /// Sends the transactions of a signed draft as [`send`](Self::send) does. Repeating it is safe.
     ///
     /// # Errors
-    /// The draft is for another network, lacks a signature or would halt the chain, or `send` fails.
+    /// The draft is for another network, lacks a signature or the coin of its id, or would halt the chain; or `send` fails.
     pub async fn submit(
         &self,
         draft: &Draft,
@@ -50,6 +51,10 @@ impl Chain {
     ) -> Result<Vec<Paid>, Error> {
         let mut all = Vec::new();
         for transaction in self.sendable(draft).await? {
+            if draft.remarks.id.is_some() {
+                let has_coins = async { Ok(self.client().chain_info().await?.rules.set >= RuleSet::IDS.number()) };
+                self.ensure_id_coin(transaction, has_coins).await?;
+            }
             let paid = match self.submit_one(transaction, wait, observer).await? {
                 Settled::Paid(paid) => paid,
                 Settled::Defeated(winner) => return Err(rejected(transaction.txid(), &winner)),
@@ -58,6 +63,26 @@ impl Chain {
             all.push(paid);
         }
         Ok(all)
+    }
+
+    /// Refuses a transaction that has an id without its coin, if the network `has_coins`. It would not conflict with a
+    /// copy's payment, which may be under way.
+    async fn ensure_id_coin(
+        &self,
+        transaction: &Transaction,
+        has_coins: impl Future<Output = Result<bool, Error>>,
+    ) -> Result<(), Error> {
+        if has_id_coin(&transaction.body)
+            || !has_coins.await?
+            || self.winner(std::slice::from_ref(transaction)).await.is_some()
+        {
+            return Ok(());
+        }
+        Err(Error::Limit(format!(
+            "{} lacks the coin of its id. It can become final until a new file replaces it: repeat the command that \
+             drafted it, with the same state directory",
+            transaction.txid()
+        )))
     }
 
     /// Returns the transactions of a draft, unless they lack a signature or would halt the chain.
@@ -168,16 +193,7 @@ impl Wallet {
         let recorded =
             self.journal.peek().await?.records.iter().find(|it| it.has(txid)).and_then(|it| it.facts.id.clone());
         if let Some(id) = submission.id.or(recorded.as_deref()) {
-            // A transaction without the id's coin would not conflict with a copy's payment, which may be under way.
-            if !has_id_coin(&transaction.body)
-                && self.regime().await?.has_coins()
-                && self.chain.winner(std::slice::from_ref(transaction)).await.is_none()
-            {
-                return Err(Error::Limit(format!(
-                    "{txid} lacks the coin of its id. It can become final until a new file replaces it: repeat the \
-                     command that drafted it, with the same state directory"
-                )));
-            }
+            self.chain.ensure_id_coin(transaction, async { Ok(self.regime().await?.has_coins()) }).await?;
             // The rule for old ids needs the search for addresses with which an order starts.
             if submission.is_first {
                 Box::pin(self.start(&Order::many([]).with_id(list_id(id)))).await?;
