@@ -72,6 +72,11 @@ impl Wallet {
             |spend: &Option<timecoin_api::IdSpend>| spend.as_ref().is_none_or(|spend| !spend.status.is_final());
         let mut names =
             Vec::from_iter(names.into_iter().zip(spends).filter(|(_, it)| is_open(it)).map(|(name, _)| name));
+        #[cfg(not(target_family = "wasm"))]
+        {
+            let open = std::collections::BTreeSet::from_iter(names.clone());
+            names.retain(|name| name.strip_suffix(super::payroll::NOT_CANCELLED).is_none_or(|id| open.contains(id)));
+        }
         if is_removed(Safeguard::PublishedIds) {
             names.clear();
         }

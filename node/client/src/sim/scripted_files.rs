@@ -175,6 +175,75 @@ fn a_list_from_before_id_coins_ends_when_a_copy_without_its_parts_cancels_its_id
     });
 }
 
+/// Lets the node forget all blocks but a new one.
+async fn prune(world: &World) {
+    upgrade(world).await;
+    let mut state = world.state();
+    let now_ms = state.now_ms();
+    state.ledger.advance(now_ms);
+    state.nodes[0].first_block = state.ledger.tip();
+}
+
+/// The spent coin of the plain id passed for a publication.
+#[test]
+fn a_list_from_before_id_coins_tells_a_pruned_cancellation_from_a_publication() {
+    for (is_cancelled, is_published) in [(true, false), (true, true), (false, true)] {
+        play_under(Rules::Upgraded, 0, async |world| {
+            let list = List { again: true, ..List::new(lists::ID, wages([TIME / 10; 3])) };
+            let first = wallet_at(world, "first").await;
+            let mut progress = lists::progress(&first, Some(list.rows.clone())).await.unwrap();
+            progress.pay_next(&options(false), &mut ()).await.map_err(|failure| failure.error).unwrap();
+            drop(progress);
+            upgrade(world).await;
+            if is_cancelled {
+                wallet_at(world, "second").await.cancel_id(lists::ID, &options(true), &mut ()).await.unwrap();
+            }
+            if is_published {
+                machines::publish(&first, true).await.unwrap();
+            }
+            prune(world).await;
+            let result = first.pay_list(&list, &mut ()).await;
+            if !is_cancelled {
+                return assert_eq!(result.unwrap().len(), 3);
+            }
+            assert!(result.unwrap_err().to_string().contains("may have been stopped"));
+            let mut stopping = lists::progress(&first, None).await.unwrap();
+            stopping.stop(&options(true), None).await.unwrap();
+            assert_eq!(stopping.tally.unpaid_count(), 2);
+        });
+    }
+}
+
+/// A copy would otherwise read the stop as a cancellation of the whole list, and call its paid row unpaid.
+#[test]
+fn a_copy_without_its_parts_learns_no_outcome_of_an_old_list_that_is_stopped_and_published() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let list = List::new(lists::ID, wages([TIME / 10; 3]));
+        let first = wallet_at(world, "first").await;
+        let mut progress = lists::progress(&first, Some(list.rows.clone())).await.unwrap();
+        progress.pay_next(&options(false), &mut ()).await.map_err(|failure| failure.error).unwrap();
+        upgrade(world).await;
+        progress.stop(&options(false), None).await.unwrap();
+        drop(progress);
+        machines::publish(&first, false).await.unwrap();
+        let result = wallet_at(world, "second").await.pay_list(&list, &mut ()).await;
+        assert!(matches!(result, Err(Error::IdUsed { .. })), "{result:?}");
+    });
+}
+
+/// The wallet believed a lagging node that the rules had no id coins, and paid without one beside a copy's payment.
+#[test]
+fn a_node_that_lags_cannot_deny_id_coins() {
+    play_under(Rules::Upgraded, 0, async |world| {
+        let tip = world.state().ledger.tip();
+        upgrade(world).await;
+        let first = wallet_at(world, "first").await;
+        world.state().nodes[0].mode = Mode::Lagging(tip, true);
+        let regime = first.regime().await;
+        assert!(matches!(regime, Err(Error::Behind { .. })), "{regime:?}");
+    });
+}
+
 /// A copy that knew only a later part took the list for begun, and so never read the list's coin, which the publication
 /// had spent.
 #[test]

@@ -167,8 +167,8 @@ fn after_its_publication_no_copy_pays_an_old_id_or_asks_about_a_new_one() {
     net.cli(&format!("--state-dir copy send {shop} 1 --id new")).fails_with("wallet publish");
     net.cli("--state-dir copy wallet publish --yes").fails_with("not recorded here");
     let asked = net.cli("wallet publish");
-    assert!(asked.code != 0 && asked.err.contains("257 id(s) in 2 transaction(s), fee 0.02"), "{}", asked.err);
-    assert!(net.cli("wallet publish --yes").ok().out.contains("published 257 id(s)"));
+    assert!(asked.code != 0 && asked.err.contains("258 id(s) in 2 transaction(s), fee 0.02"), "{}", asked.err);
+    assert!(net.cli("wallet publish --yes").ok().out.contains("published 258 id(s)"));
     assert!(net.cli("wallet publish").ok().out.contains("published 0 id(s)"));
 
     let (_node, _port, late) = net.join_late();
@@ -324,9 +324,11 @@ fn a_file_without_coins_is_drafted_again_once_the_network_has_them() {
     net.adopt_ids();
     for (line, file) in &orders {
         hot(&net, &format!("submit old-{file} --again")).fails_with("repeat the command that drafted it");
+        net.cli(&format!("submit old-{file}")).fails_with("repeat the command that drafted it");
         sign(&net, line, file);
         hot(&net, &format!("submit {file}")).ok();
-        // Without a wallet, only the network stops it.
+        // If it names no id, as in version 0.7.0, only the network stops it.
+        edit(&net, &format!("old-{file}"), |file| drop(file.as_object_mut().unwrap().remove("id").unwrap()));
         net.cli(&format!("submit old-{file}")).fails_with("spent");
     }
     assert_eq!((net.money(&shop), times_paid(&net, 300)), (5 * TIME, vec![1; 300]));

@@ -455,6 +455,7 @@ mod tests {
         let journal = stored("tests/data/with-ids", state.path());
         let open = journal.lock().await.unwrap();
         assert_eq!(open.payment_of_id("paid").await.unwrap().unwrap().key, order("2").key());
+        assert_eq!(open.payment_of(&doubt_topic("doubtful")).await.unwrap(), Some(Txid([0xab; 32])));
         let [record] = &open.records[..] else { panic!() };
         assert_eq!(
             (record.facts.id.as_deref(), record.facts.stage, record.facts.reported),

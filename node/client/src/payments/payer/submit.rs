@@ -9,7 +9,6 @@ use crate::payments::journal::{Author, Open, Record, Stage};
 use crate::payments::order::{Kind, list_id, without_change};
 use crate::{Chain, Error, Order, Paid, Remedy};
 use std::time::Duration;
-use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
 /// The way to send one transaction of a draft.
@@ -52,8 +51,7 @@ impl Chain {
         let mut all = Vec::new();
         for transaction in self.sendable(draft).await? {
             if draft.remarks.id.is_some() {
-                let has_coins = async { Ok(self.client().chain_info().await?.rules.set >= RuleSet::IDS.number()) };
-                self.ensure_id_coin(transaction, has_coins).await?;
+                self.ensure_id_coin(transaction, async { self.has_id_coins(&self.client().view().await?) }).await?;
             }
             let paid = match self.submit_one(transaction, wait, observer).await? {
                 Settled::Paid(paid) => paid,

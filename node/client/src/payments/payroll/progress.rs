@@ -1,7 +1,7 @@
 //! Learns of the final parts of a list: from the journal, from its record, and from the coins on the chain.
 
 use super::files::Saved;
-use super::tally::{opening_id, row_id};
+use super::tally::{NOT_CANCELLED, opening_id, row_id};
 use super::{ListFiles, Row, Tally};
 use crate::chain::ids::IdUse;
 use crate::chain::sending::is_cancellation;
@@ -41,6 +41,8 @@ pub(crate) struct Progress<'a> {
     pub(super) cancellations: BTreeMap<Txid, bool>,
     /// Whether a version up to 0.7.0 has stopped the list.
     pub(super) was_stopped: bool,
+    /// Whether the list's plain id may have a cancellation that no node can show.
+    may_be_stopped: bool,
     /// Whether a single payment has used the id, so that it can have no further rows.
     is_single: bool,
     /// The named rows whose ids are cancelled.
@@ -114,6 +116,7 @@ impl<'a> Progress<'a> {
             has_foreign_parts: false,
             cancellations: BTreeMap::new(),
             was_stopped: files.was_stopped().await?,
+            may_be_stopped: false,
             is_single: false,
             cancelled_rows: BTreeSet::new(),
             live: Vec::new(),
@@ -161,6 +164,9 @@ impl<'a> Progress<'a> {
             // Only a copy that knows all parts without coins can go on.
             let known = self.uncoined_parts + usize::from(self.is_stopped());
             ids.extend((0..known.max(1)).map(|parts| opening_id(&self.tally.id, parts)));
+        }
+        if self.uncoined_parts > 0 && !self.is_stopped() {
+            ids.push(format!("{}{NOT_CANCELLED}", self.tally.id));
         }
         ids
     }
@@ -409,10 +415,13 @@ impl<'a> Progress<'a> {
         if self.uncoined_parts == 0 || self.is_stopped() || !wallet.regime().await?.has_coins() {
             return Ok(());
         }
-        match wallet.chain().id_uses(&wallet.id_coins(std::slice::from_ref(&self.tally.id))?).await?.pop() {
-            Some(IdUse::Final(paid)) if is_cancellation(&paid.body) => self.learn(&paid, true).await,
-            _ => Ok(()),
+        let names = [self.tally.id.clone(), format!("{}{NOT_CANCELLED}", self.tally.id)];
+        match &wallet.chain().id_uses(&wallet.id_coins(&names)?).await?[..] {
+            [IdUse::Final(paid), _] if is_cancellation(&paid.body) => self.learn(paid, true).await?,
+            [IdUse::Unknown(_), IdUse::Unspent | IdUse::Pending(_)] => self.may_be_stopped = true,
+            _ => {}
         }
+        Ok(())
     }
 
     /// Reads the list's own coin, which its first transaction with coins spends.
@@ -468,10 +477,11 @@ impl<'a> Progress<'a> {
         if let Some(txid) = self.cancellations.keys().next().filter(|_| self.tally.paid_count() == 0) {
             return Err(Error::Cancelled(*txid));
         }
-        if self.is_stopped() {
+        if self.is_stopped() || self.may_be_stopped {
             let id = crate::text::quoted(id);
+            let fact = if self.is_stopped() { "was stopped" } else { "may have been stopped by a copy" };
             return Err(Error::input(format!(
-                "this list was stopped, and pays no further row; `time-cli cancel --id {id}` writes out the unpaid ones"
+                "this list {fact}, and pays no further row; `time-cli cancel --id {id}` writes out the unpaid ones"
             )));
         }
         if !self.cancelled_rows.is_empty() {
