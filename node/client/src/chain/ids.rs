@@ -4,12 +4,11 @@
 //! needs a node with the block.
 
 use super::history::{PROOFS_AT_ONCE, payers};
-use crate::rpc::{Presence, View};
+use crate::rpc::Presence;
 use crate::{Chain, Error, Paid};
 use std::sync::Arc;
 use timecoin_api::IdSpend;
 use timecoin_protocol::hash::Txid;
-use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, TransactionBody};
 
 /// Memo of a transaction that spends the coins of ids which were used without them.
@@ -34,11 +33,6 @@ pub(crate) fn pays_nobody(body: &TransactionBody, memo: &[u8]) -> bool {
 }
 
 impl Chain {
-    /// Returns whether the network's rules have id coins. A node that lags may have missed their start, and cannot deny it.
-    pub(crate) fn has_id_coins(&self, view: &View) -> Result<bool, Error> {
-        if view.info.rules.set >= RuleSet::IDS.number() { Ok(true) } else { self.ensure_recent(view).map(|()| false) }
-    }
-
     /// Returns the spend of each coin, according to a node.
     pub(crate) async fn id_spends(&self, coins: &[OutPoint]) -> Result<Vec<Option<IdSpend>>, Error> {
         let (view, spends) = self.client().id_spends(coins).await?;

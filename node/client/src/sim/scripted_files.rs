@@ -7,7 +7,7 @@ use super::machines::{self, PAUSE_MS, WAIT, WATCH_ONLY, options};
 use super::node::Mode;
 use super::scripted::{play, play_under};
 use super::world::World;
-use crate::keys::Draft;
+use crate::keys::{Draft, has_id_coin};
 use crate::payments::payroll::{List, Row};
 use crate::{Error, Order, Wallet};
 use std::time::Duration;
@@ -237,10 +237,12 @@ fn a_node_that_lags_cannot_deny_id_coins() {
     play_under(Rules::Upgraded, 0, async |world| {
         let tip = world.state().ledger.tip();
         upgrade(world).await;
+        let healthy = world.state().nodes[0].clone();
+        world.state().nodes.push(healthy);
         let first = wallet_at(world, "first").await;
         world.state().nodes[0].mode = Mode::Lagging(tip, true);
-        let regime = first.regime().await;
-        assert!(matches!(regime, Err(Error::Behind { .. })), "{regime:?}");
+        let paid = first.pay(&Order::new(Owner([9; 20]), Amount(TIME / 4)).with_id("new")).await.unwrap();
+        assert!(has_id_coin(&paid.body));
     });
 }
 

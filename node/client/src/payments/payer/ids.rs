@@ -126,10 +126,8 @@ impl Wallet {
         let mark = [IdKey::PUBLIC.coin(self.home(), PUBLISHED)];
         let (view, spends) = self.chain.client().id_spends(&mark).await?;
         self.chain.ensure_same_network(&view)?;
-        match self.chain.has_id_coins(&view) {
-            Ok(true) => {}
-            Err(behind) if !known.has_coins() => return Err(behind),
-            _ => return Ok(known),
+        if view.info.rules.set < RuleSet::IDS.number() {
+            return Ok(known);
         }
         let is_published = spends?.iter().flatten().any(|spend| spend.status.is_final());
         Ok(self.reach(if is_published { Regime::Coins } else { Regime::Both }))
@@ -151,11 +149,7 @@ impl Wallet {
         if resumed.iter().flat_map(Record::live).any(|attempt| has_id_coin(&attempt.body)) {
             self.reach(Regime::Both);
         }
-        let regime = if known.is_some() { Ok(self.reach(Regime::Journal)) } else { self.regime().await };
-        run.regime = match regime {
-            Err(behind @ Error::Behind { .. }) => return Ok(Break(Step::Wait(behind))),
-            regime => regime?,
-        };
+        run.regime = if known.is_some() { self.reach(Regime::Journal) } else { self.regime().await? };
         if (known.is_none() || run.is_plain()) && order.id.is_some() && open.has_unpublished_rows().await? {
             let fact =
                 "the wallet has paid rows with ids of their own on its earlier network, or with its earlier keys";

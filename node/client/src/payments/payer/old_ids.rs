@@ -9,6 +9,7 @@
 //! Otherwise the wallet stops, and lists what it does not know. The user records such a spend under its id, or accepts
 //! the rest, once. The rule ends when the wallet has [published](crate::payments::publication) its ids.
 
+use super::regime::Regime;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
 use crate::chain::balance_cache::FEW_ADDRESSES;
@@ -29,6 +30,7 @@ use serde_json::json;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, TransactionBody};
 
 /// Name of the file with the [`Progress`], in the journal's directory.
@@ -126,6 +128,10 @@ impl Wallet {
         let born_ms = self.counter.notes(chain.host()).await?.born_ms().unwrap_or_default();
         let mut listing = self.list_spends(&owners, from).await?;
         chain.ensure_recent(&listing.view)?;
+        // The node that was asked for the regime may have lagged. This one does not.
+        if listing.view.info.rules.set >= RuleSet::IDS.number() {
+            self.reach(Regime::Both);
+        }
         let mut next = listing.complete_up_to().saturating_add(1);
         let mut gap = chain.ensure_complete(&listing, from, born_ms).await.err();
         if let Some(gap) = gap.take_if(|_| is_strict) {

@@ -109,6 +109,10 @@ impl Wallet {
                 Err(behind @ Error::Behind { .. }) => return Ok(Step::Wait(behind)),
                 result => result?,
             }
+            // The check has found that ids have coins by now.
+            if self.reach(run.regime).has_coins() && !run.regime.has_coins() {
+                return Ok(Step::Again);
+            }
         }
         self.chain.refuse_slashed(&outputs).await.map_err(|error| naming_attempt(error, resumed.as_ref()))?;
         #[cfg(not(target_family = "wasm"))]

@@ -1,6 +1,7 @@
 //! Sends signed drafts. Anybody may, and a wallet that does records their ids.
 
 use super::old_ids::pays_order;
+use super::regime::Regime;
 use super::step::{Observer, unfinished};
 use super::wallet::Wallet;
 use crate::chain::sending::{Settled, is_cancellation, rejected};
@@ -9,6 +10,7 @@ use crate::payments::journal::{Author, Open, Record, Stage};
 use crate::payments::order::{Kind, list_id, without_change};
 use crate::{Chain, Error, Order, Paid, Remedy};
 use std::time::Duration;
+use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Transaction, TransactionBody};
 
 /// The way to send one transaction of a draft.
@@ -50,8 +52,9 @@ impl Chain {
     ) -> Result<Vec<Paid>, Error> {
         let mut all = Vec::new();
         for transaction in self.sendable(draft).await? {
-            if draft.remarks.id.is_some() {
-                self.ensure_id_coin(transaction, async { self.has_id_coins(&self.client().view().await?) }).await?;
+            if draft.remarks.id.is_some() && pays_order(&transaction.body) {
+                let has_coins = async { Ok(self.client().chain_info().await?.rules.set >= RuleSet::IDS.number()) };
+                self.ensure_id_coin(transaction, has_coins).await?;
             }
             let paid = match self.submit_one(transaction, wait, observer).await? {
                 Settled::Paid(paid) => paid,
@@ -313,6 +316,8 @@ impl Wallet {
         let mut warnings = Vec::new();
         let result = self.account_for_spends(&submission.order_of(body), open, Some(record), &mut warnings).await;
         warnings.iter().for_each(|text| observer.warning(text));
-        result
+        result?;
+        // The check may have found that ids have coins by now.
+        self.chain.ensure_id_coin(transaction, async { Ok(self.reach(Regime::Journal).has_coins()) }).await
     }
 }

@@ -165,7 +165,7 @@ impl<'a> Progress<'a> {
             let known = self.uncoined_parts + usize::from(self.is_stopped());
             ids.extend((0..known.max(1)).map(|parts| opening_id(&self.tally.id, parts)));
         }
-        if self.uncoined_parts > 0 && !self.is_stopped() {
+        if self.has_begun && !self.is_stopped() {
             ids.push(format!("{}{NOT_CANCELLED}", self.tally.id));
         }
         ids
