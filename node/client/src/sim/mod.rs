@@ -61,6 +61,14 @@ fn the_first_seeds_violate_nothing() {
     }
 }
 
+/// Regression tests, for as long as the scenarios draw the same.
+#[test]
+fn seeds_that_found_rare_faults_violate_nothing() {
+    for seed in [23_429, 26_027, 28_571, 40_166, 58_395, 61_010] {
+        assert_eq!(scenario::run(seed).violation, None, "seed {seed}");
+    }
+}
+
 #[test]
 #[ignore = "in the full tier"]
 fn seeds() {

@@ -59,8 +59,10 @@ pub struct Wish {
 pub struct Books {
     /// The wish that each payment was reported for.
     pub paid: BTreeMap<Txid, u64>,
-    /// Payments that were printed by a process that was then killed.
+    /// Payments that were printed by a process that was then killed, with the other attempts that their users know.
     printed: Vec<Txid>,
+    /// The attempts that failures have named, each with the number of its wish.
+    named: Vec<(u64, Txid)>,
     /// The attempts that left for each wish.
     sent: BTreeMap<Txid, u64>,
     /// The contents of those attempts.
@@ -148,7 +150,14 @@ impl Wish {
         // A killed process has left its output.
         let was_killed_after_printing = screen.printed.is_some() && returned.is_none() && !process.step();
         let printed = if was_killed_after_printing { screen.printed } else { None };
-        books.borrow_mut().printed.extend(printed.as_ref().map(|paid| paid.txid));
+        let books = &mut *books.borrow_mut();
+        if let Some(Err(Error::NotFinal { txid, .. })) = returned {
+            books.named.push((self.number, txid));
+        }
+        if let Some(paid) = &printed {
+            let earlier = books.named.iter().filter(|(number, _)| *number == self.number).map(|(_, txid)| *txid);
+            books.printed.extend(earlier.chain([paid.txid]));
+        }
         returned.or(printed.map(Ok))
     }
 

@@ -300,6 +300,8 @@ fn a_row_that_is_added_to_an_old_list_is_paid_once_whatever_a_copy_has_accepted(
     net.adopt_ids();
     net.cli("--state-dir copy wallet publish --yes --again").ok();
     write(&net, &[1, 2]);
+    net.cli(PAY).fails_with("`time-cli wallet publish` first");
+    net.cli("wallet publish --yes").ok();
     net.cli(PAY).ok();
     write(&net, &[2]);
     assert_eq!(net.cli(&format!("--state-dir copy {PAY}")).code, 7);

@@ -5,7 +5,7 @@ use super::live::PayFailure;
 use super::selection::target;
 use super::step::{Observer, Offer, Run};
 use super::wallet::Wallet;
-use crate::keys::{BuildError, Coin, Draft, check_fee, choose_with, fee_limit, unsigned};
+use crate::keys::{BuildError, Coin, Draft, check_fee, choose_with, fee_limit, has_id_coin, unsigned};
 use crate::payments::order::{Kind, without_change};
 use crate::{Error, Order, Paid};
 use timecoin_protocol::amount::Amount;
@@ -77,7 +77,8 @@ impl Wallet {
     }
 
     /// Returns one draft for several orders. Each spends the change of the one before as its first coin, so none can be
-    /// final before its predecessor. They end early at `bytes_max`, and where the coins allow no further one.
+    /// final before its predecessor. They end early at `bytes_max`, where the coins allow no further one, and after a
+    /// change of the rules.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) async fn draft_chain(
         &self,
@@ -103,7 +104,8 @@ impl Wallet {
             // A byte of a transaction takes two in the file, and a name has some punctuation.
             bytes += last.encoded_len() + names.iter().map(|name| name.len() + 8).sum::<usize>();
             let link = change(last.txid(), &last.body);
-            if link.is_none() || bytes > bytes_max {
+            let is_outdated = has_id_coin(&last.body) && !prices.has_coins;
+            if link.is_none() || bytes > bytes_max || is_outdated {
                 break;
             }
             let ids = self.coins_at(prices, &order)?;

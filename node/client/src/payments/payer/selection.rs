@@ -38,6 +38,10 @@ pub(super) fn target<'a>(
     offer: &Offer,
 ) -> Result<Target<'a>, Error> {
     let limits = offer.limits;
+    // A list that was divided without id coins has too many rows in each part.
+    if ids.len() >= limits.inputs_max {
+        return Err(Error::Limit("the rules have just changed; repeat the command".to_owned()));
+    }
     let fee_rate = order.fee_rate.unwrap_or(offer.fee_rate);
     let more_signers = order.cosigner().iter().len();
     // The next part spends the change, and readers of a list take its last output for that.

@@ -62,6 +62,10 @@ impl Progress<'_> {
         if self.tally.unpaid_count() == 0 {
             return Ok(None);
         }
+        // A publication ends the rows of each payee whom the saved ones owe nothing.
+        if self.must_publish && self.files.lock.is_some() {
+            self.save().await?;
+        }
         self.ensure_may_go_on()?;
         let (prices, read) = self.take_prices().await?;
         if self.tally.is_named() && !prices.has_coins {

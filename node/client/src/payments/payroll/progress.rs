@@ -10,7 +10,7 @@ use crate::payments::journal::{BORROWED, Open, READS_AT_ONCE, Record, Stage};
 use crate::payments::order::{ID_FORM, Kind, PART, closing_key, is_id, without_change};
 use crate::payments::payer::{ID_COINS_MAX, Prices, begins_list};
 use crate::safeguard::{Safeguard, is_removed};
-use crate::{Error, Order, Paid, Wallet};
+use crate::{Error, Order, Paid, Remedy, Wallet};
 use futures::future::try_join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -43,6 +43,8 @@ pub(crate) struct Progress<'a> {
     pub(super) was_stopped: bool,
     /// Whether the list's plain id may have a cancellation that no node can show.
     may_be_stopped: bool,
+    /// Whether a copy could cancel the plain id without any question, and would not conflict with the next part.
+    pub(super) must_publish: bool,
     /// Whether a single payment has used the id, so that it can have no further rows.
     is_single: bool,
     /// The named rows whose ids are cancelled.
@@ -117,6 +119,7 @@ impl<'a> Progress<'a> {
             cancellations: BTreeMap::new(),
             was_stopped: files.was_stopped().await?,
             may_be_stopped: false,
+            must_publish: false,
             is_single: false,
             cancelled_rows: BTreeSet::new(),
             live: Vec::new(),
@@ -412,13 +415,21 @@ impl<'a> Progress<'a> {
     /// Learns of a cancellation by a copy that lacks the parts without coins, and so knows only the list's plain id.
     pub(super) async fn read_plain_id(&mut self) -> Result<(), Error> {
         let wallet = self.wallet();
-        if self.uncoined_parts == 0 || self.is_stopped() || !wallet.regime().await?.has_coins() {
+        if self.uncoined_parts == 0 || self.is_stopped() {
+            return Ok(());
+        }
+        let regime = wallet.regime().await?;
+        if !regime.has_coins() {
             return Ok(());
         }
         let names = [self.tally.id.clone(), format!("{}{NOT_CANCELLED}", self.tally.id)];
         match &wallet.chain().id_uses(&wallet.id_coins(&names)?).await?[..] {
             [IdUse::Final(paid), _] if is_cancellation(&paid.body) => self.learn(paid, true).await?,
             [IdUse::Unknown(_), IdUse::Unspent | IdUse::Pending(_)] => self.may_be_stopped = true,
+            [IdUse::Unspent | IdUse::Pending(_), _] => {
+                // A publication waits for attempts without coins, which only the next part can replace.
+                self.must_publish = !regime.has_old_ids() && !self.has_foreign_parts && self.live.is_empty();
+            }
             _ => {}
         }
         Ok(())
@@ -483,6 +494,9 @@ impl<'a> Progress<'a> {
             return Err(Error::input(format!(
                 "this list {fact}, and pays no further row; `time-cli cancel --id {id}` writes out the unpaid ones"
             )));
+        }
+        if self.must_publish {
+            return Err(Error::usage("a copy has published the wallet's ids without this list", Remedy::Publish));
         }
         if !self.cancelled_rows.is_empty() {
             let lines = lines(self.cancelled_rows.iter().map(|at| self.tally.line(*at)));
