@@ -18,7 +18,7 @@ use crate::keys::{Draft, has_id_coin};
 use crate::payments::order::without_change;
 use crate::payments::payer::{Submission, pays_order};
 use crate::payments::payroll::{Access, List, ListFiles, Progress, Row};
-use crate::{Error, Wallet};
+use crate::{Error, Remedy, Wallet};
 use futures::future::join;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -414,6 +414,13 @@ impl Lists<'_> {
         let mut result = None;
         for _ in 0..3 + paid.len() {
             result = self.run("third", &Command::Pay(rows.clone()), false).await;
+            if let Some(Err(Error::Usage { remedy: Remedy::Publish, .. })) = result {
+                result = self.run("third", &Command::Publish, false).await;
+                if let Some(Ok(())) = result {
+                    self.pause().await;
+                    result = self.run("third", &Command::Pay(rows.clone()), false).await;
+                }
+            }
             match result {
                 Some(Err(Error::PaidByCopy(txid))) => {
                     drop(self.run("third", &Command::Adopt(rows.clone(), txid), false).await)

@@ -64,7 +64,7 @@ fn the_first_seeds_violate_nothing() {
 /// Regression tests, for as long as the scenarios draw the same.
 #[test]
 fn seeds_that_found_rare_faults_violate_nothing() {
-    for seed in [23_429, 26_027, 28_571, 40_166, 58_395, 61_010] {
+    for seed in [23_429, 26_027, 28_571, 40_166, 58_395, 61_010, 95_180] {
         assert_eq!(scenario::run(seed).violation, None, "seed {seed}");
     }
 }

@@ -11,8 +11,8 @@
 //! Parts from before rule set 5 have no coins, so each copy may know other ones. They do not count for the numbers of
 //! rows. Instead, the list's coin is named after how many of them a copy knows, and a
 //! [publication](super::publication) spends those for all smaller counts. It also ends the numbers of each payee whom
-//! such parts have paid in full. A copy that knows no such part cancels the list's plain id, so the others stop if
-//! that is spent, unless a receipt or the publication shows another cause.
+//! such parts have paid in full. A copy that knows no such part would cancel the list's plain id. So the list goes on
+//! only once a publication has spent that coin.
 //!
 //! So the state of a list is the set of its final transactions. The journal has those of this copy, and the coins lead
 //! to all others. What they have paid is struck off the rows that the user gives, and the rest is paid.

@@ -43,7 +43,7 @@ pub(crate) struct Progress<'a> {
     pub(super) was_stopped: bool,
     /// Whether the list's plain id may have a cancellation that no node can show.
     may_be_stopped: bool,
-    /// Whether a copy could cancel the plain id without any question, and would not conflict with the next part.
+    /// Whether a copy could still cancel the plain id, which would not conflict with the next part.
     pub(super) must_publish: bool,
     /// Whether a single payment has used the id, so that it can have no further rows.
     is_single: bool,
@@ -415,11 +415,7 @@ impl<'a> Progress<'a> {
     /// Learns of a cancellation by a copy that lacks the parts without coins, and so knows only the list's plain id.
     pub(super) async fn read_plain_id(&mut self) -> Result<(), Error> {
         let wallet = self.wallet();
-        if self.uncoined_parts == 0 || self.is_stopped() {
-            return Ok(());
-        }
-        let regime = wallet.regime().await?;
-        if !regime.has_coins() {
+        if self.uncoined_parts == 0 || self.is_stopped() || !wallet.regime().await?.has_coins() {
             return Ok(());
         }
         let names = [self.tally.id.clone(), format!("{}{NOT_CANCELLED}", self.tally.id)];
@@ -428,7 +424,7 @@ impl<'a> Progress<'a> {
             [IdUse::Unknown(_), IdUse::Unspent | IdUse::Pending(_)] => self.may_be_stopped = true,
             [IdUse::Unspent | IdUse::Pending(_), _] => {
                 // A publication waits for attempts without coins, which only the next part can replace.
-                self.must_publish = !regime.has_old_ids() && !self.has_foreign_parts && self.live.is_empty();
+                self.must_publish = !self.has_foreign_parts && self.live.is_empty();
             }
             _ => {}
         }
@@ -496,7 +492,7 @@ impl<'a> Progress<'a> {
             )));
         }
         if self.must_publish {
-            return Err(Error::usage("a copy has published the wallet's ids without this list", Remedy::Publish));
+            return Err(Error::usage("this list began before rule set 5", Remedy::Publish));
         }
         if !self.cancelled_rows.is_empty() {
             let lines = lines(self.cancelled_rows.iter().map(|at| self.tally.line(*at)));
