@@ -12,6 +12,20 @@ use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Observer, Order, Wallet};
 use timecoin_protocol::amount::Amount;
 
+/// Ending for the id of a list that is not stopped. A publication spends that coin with the list's plain one, and so
+/// tells every copy that this was no cancellation. It sorts directly after the plain id.
+pub(crate) const NOT_CANCELLED: &str = "\n(published)";
+
+/// Divides names into transactions of `count_max`. One takes a further name, rather than part a list's two.
+fn divide(names: &[String], count_max: usize) -> impl Iterator<Item = &[String]> {
+    let mut count = 1;
+    names.chunk_by(move |_, next| {
+        let fits = count < count_max || next.ends_with(NOT_CANCELLED);
+        count = if fits { count + 1 } else { 1 };
+        fits
+    })
+}
+
 /// The transactions that a wallet still has to send.
 pub(crate) struct Publication {
     pub(crate) orders: Vec<Order>,
@@ -72,11 +86,9 @@ impl Wallet {
             |spend: &Option<timecoin_api::IdSpend>| spend.as_ref().is_none_or(|spend| !spend.status.is_final());
         let mut names =
             Vec::from_iter(names.into_iter().zip(spends).filter(|(_, it)| is_open(it)).map(|(name, _)| name));
-        #[cfg(not(target_family = "wasm"))]
-        {
-            let open = std::collections::BTreeSet::from_iter(names.clone());
-            names.retain(|name| name.strip_suffix(super::payroll::NOT_CANCELLED).is_none_or(|id| open.contains(id)));
-        }
+        let open = names.clone();
+        let is_open = |id: &str| open.binary_search_by(|name| name.as_str().cmp(id)).is_ok();
+        names.retain(|name| name.strip_suffix(NOT_CANCELLED).is_none_or(is_open));
         if is_removed(Safeguard::PublishedIds) {
             names.clear();
         }
@@ -90,7 +102,7 @@ impl Wallet {
                 Order { outputs: Vec::new(), kind: Kind::Closing, part: Some(names.to_vec()), ..options.clone() };
             Order { id: None, ..order }.with_memo(PUBLICATION_MEMO)
         };
-        let orders = Vec::from_iter(names.chunks(prices.rows_max()).map(order));
+        let orders = Vec::from_iter(divide(&names, prices.rows_max()).map(order));
         match orders.first() {
             Some(first) if regime.has_old_ids() => self.ensure_accounted(first, observer).await?,
             Some(_) => {}
@@ -115,5 +127,18 @@ impl Wallet {
         self.journal.note_published().await?;
         self.journal.flush().await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An interruption between the two left the list looking cancelled.
+    #[test]
+    fn the_two_ids_of_a_list_share_a_transaction() {
+        let names = ["a", "b", &format!("b{NOT_CANCELLED}"), "c", "d", "e"].map(str::to_owned);
+        assert_eq!(Vec::from_iter(divide(&names, 2).map(<[_]>::len)), [3, 2, 1]);
+        assert_eq!(Vec::from_iter(divide(&names, 1).map(<[_]>::len)), [1, 2, 1, 1, 1]);
     }
 }

@@ -43,7 +43,7 @@ mod tally;
 pub(crate) use files::{Access, ListFiles, inherit_lists};
 pub(crate) use paying::Quote;
 pub(crate) use progress::Progress;
-pub(crate) use tally::{NOT_CANCELLED, Tally, row_id, sum};
+pub(crate) use tally::{Tally, row_id, sum};
 
 use crate::{Error, Observer, Order, Wallet};
 use serde::{Deserialize, Serialize};
@@ -114,7 +114,8 @@ impl Wallet {
     ///
     /// # Errors
     /// As [`pay`](Self::pay), for the rows that are still unpaid. A paid row has changed, the list was cancelled, or
-    /// the wallet has paid one of its rows with a memo under another id.
+    /// the wallet has paid one of its rows with a memo under another id. A list from before rule set 5 may first
+    /// need `time-cli wallet publish`, with this wallet's keys and state directory.
     pub async fn pay_list(&self, list: &List, observer: &mut impl Observer) -> Result<Vec<Txid>, Error> {
         let List { fee_rate, max_fee, wait, again, .. } = *list;
         if wait.is_zero() {

@@ -1,7 +1,7 @@
 //! Learns of the final parts of a list: from the journal, from its record, and from the coins on the chain.
 
 use super::files::Saved;
-use super::tally::{NOT_CANCELLED, opening_id, row_id};
+use super::tally::{opening_id, row_id};
 use super::{ListFiles, Row, Tally};
 use crate::chain::ids::IdUse;
 use crate::chain::sending::is_cancellation;
@@ -9,6 +9,7 @@ use crate::keys::{PAYEES_MAX, format_time, has_id_coin, id_coins};
 use crate::payments::journal::{BORROWED, Open, READS_AT_ONCE, Record, Stage};
 use crate::payments::order::{ID_FORM, Kind, PART, closing_key, is_id, without_change};
 use crate::payments::payer::{ID_COINS_MAX, Prices, begins_list};
+use crate::payments::publication::NOT_CANCELLED;
 use crate::safeguard::{Safeguard, is_removed};
 use crate::{Error, Order, Paid, Remedy, Wallet};
 use futures::future::try_join_all;
@@ -168,7 +169,7 @@ impl<'a> Progress<'a> {
             let known = self.uncoined_parts + usize::from(self.is_stopped());
             ids.extend((0..known.max(1)).map(|parts| opening_id(&self.tally.id, parts)));
         }
-        if self.has_begun && !self.is_stopped() {
+        if self.has_begun && !self.is_stopped() && !self.tally.is_named() {
             ids.push(format!("{}{NOT_CANCELLED}", self.tally.id));
         }
         ids

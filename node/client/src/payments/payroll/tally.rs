@@ -24,10 +24,6 @@ pub(super) fn opening_id(list: &str, parts: usize) -> String {
     if parts == 0 { list.to_owned() } else { format!("{list}\n{parts}") }
 }
 
-/// Ending for the id of a list that is not stopped. A publication spends that coin with the list's plain one, and so
-/// tells every copy that this was no cancellation. It sorts before the rows, so that the two usually share a transaction.
-pub(crate) const NOT_CANCELLED: &str = "\n(published)";
-
 /// A row's memo, payee, amount and position. Rows are paid in this order, so that equal memos share a transaction.
 type Place = (Vec<u8>, Owner, Amount, usize);
 
@@ -272,7 +268,7 @@ mod tests {
     #[test]
     fn the_ids_of_a_list_never_change() {
         assert_eq!([0, 2].map(|parts| opening_id("wages", parts)), ["wages", "wages\n2"]);
-        assert_eq!(NOT_CANCELLED, "\n(published)");
+        assert_eq!(crate::payments::publication::NOT_CANCELLED, "\n(published)");
         assert_eq!(row_id("wages", Owner([0xab; 20]), 1), format!("wages\n{}\n1", "ab".repeat(20)));
     }
 }
