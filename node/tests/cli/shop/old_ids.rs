@@ -308,6 +308,21 @@ fn a_row_that_is_added_to_an_old_list_is_paid_once_whatever_a_copy_has_accepted(
     assert_eq!(net.money(&shop), 3 * TIME);
 }
 
+/// Regression test: `submit` unlocks no keystore, and failed for lack of the key of its ids.
+#[test]
+fn a_keystore_submits_the_rest_of_an_old_list() {
+    let mut net = backed_up();
+    write_list(&net, 0..1);
+    net.cli(PAY).ok();
+    net.adopt_ids();
+    net.cli("wallet publish --yes").ok();
+    write_list(&net, 0..2);
+    net.cli(&format!("{PAY} --unsigned rest")).ok();
+    net.cli("sign rest --yes").ok();
+    net.cli("submit rest").ok();
+    assert_eq!(times_paid(&net, 2), [1; 2]);
+}
+
 /// Regression test: a file without id coins was submitted while a copy paid the same rows with their coins.
 #[test]
 fn a_file_without_coins_is_drafted_again_once_the_network_has_them() {

@@ -248,7 +248,10 @@ impl Progress<'_> {
             .iter()
             .any(|transaction| pays_order(&transaction.body) && !self.fees.contains_key(&transaction.txid()))
         {
-            Box::pin(self.read_plain_id()).await?;
+            // A keystore that stays locked cannot name the coin. The command that drafted the file has read it.
+            if self.wallet().id_key().is_some() {
+                Box::pin(self.read_plain_id()).await?;
+            }
             self.ensure_may_go_on()?;
             self.refuse_overtaken(transactions)?;
             self.files.save_draft(transactions).await?;
