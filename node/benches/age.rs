@@ -11,9 +11,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_node::bounds::CHECKPOINT_LAYERS;
-use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{HistoryAt, Maintenance, Opened, Store, create_history};
+use timecoin_core::bounds::CHECKPOINT_LAYERS;
+use timecoin_core::driver::consensus::Consensus;
+use timecoin_core::store::{HistoryAt, Opened, Store, create_history};
 use timecoin_protocol::block::{Commit, CommitSignature, CommittedBlock};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::codec::encode;
@@ -162,10 +162,8 @@ impl Validator {
 
 /// Creates a validator's files with this many empty blocks, whose signatures are made up.
 fn fill(dir: &Path, blocks: u64) {
-    let (genesis, data) = (genesis(), dir.join("data"));
+    let genesis = genesis();
     create_history(&history(dir)).unwrap();
-    drop(open(dir));
-    Maintenance::of(&data, None).unwrap().migrate(&genesis).unwrap();
     let Opened { mut journal, mut state, .. } = open(dir);
     let (mut outputs, mut commit, mut rows) = (MemoryLedger::new(genesis.utxos()), None, Vec::new());
     let mut turn = Vec::new();
@@ -183,7 +181,7 @@ fn fill(dir: &Path, blocks: u64) {
         }
     }
     drop(journal);
-    write_ledger(&data.join("ledger.redb"), &rows, &state);
+    write_ledger(&dir.join("data/ledger.redb"), &rows, &state);
 }
 
 fn empty_block(

@@ -73,7 +73,7 @@ fn sources() -> (String, String) {
 }
 
 fn rules() -> BTreeMap<String, usize> {
-    let pages = ["protocol/SPEC.md", "node/docs/STORE.md", "node/src/store/FORMATS.md"];
+    let pages = ["protocol/SPEC.md", "node/docs/STORE.md", "node/core/src/store/FORMATS.md"];
     let spec = pages.map(|page| fs::read_to_string(repository().join(page)).unwrap()).concat();
     let mut rules = BTreeMap::new();
     for part in spec.split("**").skip(1).step_by(2) {

@@ -237,7 +237,7 @@ class Trial:
 
     def maintain(self) -> None:
         """Runs every command, the first ones on the backlog that the last run has left."""
-        for line in ("db stats", "db verify", "db backup whole", "db migrate", "snapshot export chain.snapshot"):
+        for line in ("db stats", "db verify", "db backup whole", "snapshot export chain.snapshot"):
             self.command(line, "stopped")
         with self.newcomer() as name:
             self.command("snapshot import chain.snapshot", "new", name)

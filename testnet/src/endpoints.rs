@@ -1,6 +1,6 @@
 //! Reads the endpoints file of `timed dev` or `testnet up`.
 
-pub use timecoin_node::cli::{Account, Endpoints, NodeEndpoints};
+pub use timecoin_client::cli::endpoints::{Account, Endpoints, NodeEndpoints};
 
 use crate::failure::Misuse;
 use std::path::Path;
@@ -13,7 +13,7 @@ pub fn read(file: &Path) -> Result<Endpoints, Misuse> {
     let malformed = |reason: String| Misuse::Endpoints { file: file.to_owned(), reason };
     let text = std::fs::read_to_string(file).map_err(|error| malformed(error.to_string()))?;
     let endpoints: Endpoints =
-        serde_json::from_str(&text).map_err(|error| malformed(timecoin_client::text::json_fault(&error)))?;
+        serde_json::from_str(&text).map_err(|error| malformed(timecoin_common::text::json_fault(&error)))?;
     if endpoints.nodes.is_empty() || endpoints.nodes.iter().any(|node| node.ws.is_none()) {
         return Err(malformed("every node needs the field ws".into()));
     }

@@ -3,8 +3,9 @@
 use crate::rpc::CallError;
 use std::io;
 use std::path::PathBuf;
-use timecoin_node::exit::Exit;
-use timecoin_node::wallet::{PhraseError, PrivateFileError};
+use timecoin_client::wallet::PhraseError;
+use timecoin_common::exit::Exit;
+use timecoin_common::files::PrivateFileError;
 
 /// The command line, or a file that it names, is wrong: trying again does not help.
 #[derive(Debug, thiserror::Error)]
@@ -139,7 +140,7 @@ pub enum Failure {
     Interrupted,
     /// An error from the RPC client or wallet of `time-cli`.
     #[error(transparent)]
-    Node(#[from] timecoin_node::cli::Failure),
+    Wallet(#[from] timecoin_client::Error),
     /// A call failed.
     #[error(transparent)]
     Call(#[from] CallError),
@@ -151,7 +152,7 @@ impl Failure {
     pub fn exit(&self) -> Exit {
         match self {
             Self::Usage(_) => Exit::Usage,
-            Self::Node(failure) => failure.exit(),
+            Self::Wallet(error) => error.exit(),
             Self::Call(CallError::Unreachable { .. }) => Exit::Unreachable,
             _ => Exit::Runtime,
         }

@@ -22,7 +22,7 @@ fn counts_add_up(outcome: &Outcome) {
     // A validator sends its votes directly to all others, and they are not forwarded.
     let others = outcome.shape.validators as u64 - 1;
     let full_ids = traffic.votes * 32 * others;
-    if timecoin_node::network::ShortIds::are_used(outcome.shape.validators) {
+    if timecoin_core::network::ShortIds::are_used(outcome.shape.validators) {
         assert!((traffic.votes * 6 * others..full_ids * 2 / 3).contains(&traffic.vote_id_bytes), "{traffic:?}");
     } else {
         assert_eq!(traffic.vote_id_bytes, full_ids);

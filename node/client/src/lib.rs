@@ -14,7 +14,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | plumbing | `exit`, `json`, `codec`, `safeguard`, `platform`, `text` |
+//! | plumbing | `json`, `codec`, `safeguard`, `platform` |
 //! | keys | `networks`, `keys` |
 //! | RPC | `error`, `host`, `locks`, `rpc` |
 //! | light client | `chain` |
@@ -51,8 +51,6 @@ mod chain;
 pub mod cli;
 mod codec;
 mod error;
-#[doc(hidden)]
-pub mod exit;
 pub mod host;
 mod json;
 mod keys;
@@ -67,8 +65,10 @@ mod safeguard;
 mod sim;
 #[cfg(not(target_family = "wasm"))]
 mod system;
-#[doc(hidden)]
-pub mod text;
+
+#[cfg(not(target_family = "wasm"))]
+use timecoin_common::threads;
+use timecoin_common::{exit, text};
 
 /// Keys, addresses, amounts and transactions, without a node.
 pub mod wallet {
@@ -92,6 +92,3 @@ pub use timecoin_protocol as protocol;
 pub use chain::history;
 #[doc(hidden)]
 pub use rpc::unproven;
-#[cfg(not(target_family = "wasm"))]
-#[doc(hidden)]
-pub use system::threads;

@@ -1,22 +1,15 @@
-//! Networks that are known without asking a node: public ones, and those for development.
+//! Networks for development, which are known without asking a node.
 
 use crate::Error;
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::genesis::Genesis;
 
-/// Name and genesis file of each public network: `config/networks/<name>.toml`.
-///
-/// No network is public yet; `config/networks/README.md` says how to add one.
-pub const PUBLIC_NETWORKS: &[(&str, &str)] = &[];
 /// Number of addresses that have money at the start of a development network.
 pub const FUNDED: u32 = 10;
 /// Entropy of the default recovery phrase for development networks. Wallets refuse it on other networks.
 pub const DEV_ENTROPY: &[u8; 16] = b"timecoin devnet!";
 /// Name of each network that `timed dev` founds.
 pub const DEV_NAME: &str = "dev";
-
-/// The character in the name of a relaunched network, before the digest of the payments that it has carried over.
-pub const RELAUNCH_SEPARATOR: char = '+';
 
 /// The first owners of the phrase of [`DEV_ENTROPY`], on a testnet and on a mainnet. Deriving them would delay each
 /// command.

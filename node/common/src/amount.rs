@@ -3,7 +3,7 @@
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 
 /// Number of decimal places in a TIME amount.
-pub(crate) const DECIMALS: usize = 8;
+pub const DECIMALS: usize = 8;
 
 /// An error from parsing an amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,7 +7,7 @@
 //! Chat programs and shells cut links, and most of a link's prefixes are links too, with another amount or
 //! reference. So a link may begin with a `checksum` of both. It comes first, because a cut must not remove it.
 
-use super::{AmountError, format_time, parse_amount};
+use crate::amount::{AmountError, format_time, parse_amount};
 use crate::text::clean_text;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha2::{Digest, Sha256};
@@ -20,6 +20,8 @@ use timecoin_protocol::rules::RuleSet;
 
 /// Longest reference that any known rules allow. The wallet checks the present ones when it pays.
 const MEMO_BYTES_MAX: usize = RuleSet::NEWEST.limits().memo_bytes_max;
+/// Maximum length of a wallet page's URL, in bytes.
+const URL_BYTES_MAX: usize = 200;
 /// The URI scheme.
 const SCHEME: &str = "timecoin";
 /// Name of the parameter with the checksum. Without `req-`, wallets that do not know it ignore it.
@@ -93,7 +95,7 @@ impl PaymentRequest {
     }
 
     /// Returns the URI with a checksum, unless it has nothing that a cut could change.
-    pub(crate) fn link_with_checksum(&self) -> String {
+    pub fn link_with_checksum(&self) -> String {
         let uri = self.to_string();
         if self.amount.is_none() && self.reference.is_empty() {
             return uri;
@@ -102,7 +104,7 @@ impl PaymentRequest {
     }
 
     /// Returns whether `link` has this request's checksum or none, and is not visibly cut.
-    pub(crate) fn is_intact_in(&self, link: &str) -> bool {
+    pub fn is_intact_in(&self, link: &str) -> bool {
         let values = |wanted| link_parameters(link).filter(move |(name, _)| name.eq_ignore_ascii_case(wanted));
         let has = |name| values(name).next().is_some();
         let is_cut = match link_parameters(link).last() {
@@ -156,7 +158,7 @@ fn is_character_reference(before: &str, after: &str) -> bool {
 }
 
 /// Returns the names and encoded values in a link, also if it was copied from HTML or JSON source.
-pub(crate) fn link_parameters(link: &str) -> impl Iterator<Item = (&str, &str)> {
+pub fn link_parameters(link: &str) -> impl Iterator<Item = (&str, &str)> {
     let query = bare(link).split_once('?').map_or("", |(_, query)| query);
     query.split('&').flat_map(|part| part.split("\\u0026")).map(|parameter| {
         let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -176,7 +178,10 @@ impl FromStr for PaymentRequest {
 
 impl PaymentRequest {
     /// Reads a link without regard to its checksum.
-    pub(crate) fn parse_unchecked(text: &str) -> Result<Self, RequestError> {
+    ///
+    /// # Errors
+    /// The link is no payment request, or has a value that a payer could misunderstand.
+    pub fn parse_unchecked(text: &str) -> Result<Self, RequestError> {
         let (scheme, rest) = bare(text).split_once(':').ok_or(RequestError::Scheme)?;
         if !scheme.eq_ignore_ascii_case(SCHEME) {
             return Err(RequestError::Scheme);
@@ -206,6 +211,22 @@ impl PaymentRequest {
         let amount = amount.map(|amount: String| parse_amount(&amount)).transpose()?;
         Ok(Self { to, network, amount, reference, label: label.unwrap_or_default() })
     }
+}
+
+/// Reads the URL of a wallet page, and ends it with a slash.
+///
+/// # Errors
+/// It is no web URL, or has characters that are unsafe in commands and pages.
+pub fn read_page_url(text: &str) -> Result<String, String> {
+    let url = clean_text(text).trim_end_matches("index.html").trim_end_matches('/');
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:/%[]".contains(&byte);
+    if rest.is_empty() || url.len() >= URL_BYTES_MAX || !rest.bytes().all(is_plain) {
+        return Err(format!(
+            "write a URL like https://wallet.example.org/wallet/, of up to {URL_BYTES_MAX} letters, digits and -._:/%"
+        ));
+    }
+    Ok(format!("{url}/"))
 }
 
 #[cfg(test)]

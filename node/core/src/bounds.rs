@@ -45,7 +45,7 @@ pub const TURN_INPUTS_MAX: usize = 256;
 pub const EVENTS_MAX: usize = 32_768;
 const _: () = assert!(EVENTS_MAX > timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX, "a block's events come at once");
 /// Interval at which statistics read the events, so that no single one wakes them, in milliseconds.
-pub(crate) const EVENT_COUNT_INTERVAL_MS: u64 = 200;
+pub const EVENT_COUNT_INTERVAL_MS: u64 = 200;
 /// Upper bounds of the buckets of all latency histograms, in microseconds. Each is at most a third above the one
 /// before, which limits the error of a quantile. The thresholds of panels and alerts are among them.
 pub(crate) const LATENCY_BUCKETS_US: [u32; 44] = [
@@ -112,7 +112,7 @@ pub(crate) const PIECE_INTERVAL_MS: u64 = 1_000 / BLOCK_REQUESTS_PER_SECOND_MAX 
 pub(crate) const SNAPSHOTS_KEPT: usize = 2;
 /// Minimum number of epochs of blocks to keep. A node that joins from the older snapshot needs all
 /// blocks after it.
-pub(crate) const EPOCHS_KEPT_MIN: u64 = 12;
+pub const EPOCHS_KEPT_MIN: u64 = 12;
 /// Number of unverified pieces of a snapshot from which a peer must finish one part before it begins another.
 pub(crate) const SNAPSHOT_PIECES_MAX: u32 = 16;
 /// Time without a new part after which a snapshot download is abandoned, in milliseconds. A newer
@@ -157,7 +157,7 @@ pub(crate) const PEERS_SETTING_MAX: usize = 2_000;
 /// Number of failed dials after which a non-bootstrap peer is forgotten.
 pub(crate) const REDIALS_MAX: u32 = 10;
 /// Maximum size of a network's description, in bytes: about 140,000 genesis outputs (N-44).
-pub(crate) const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
+pub const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
 /// Time a peer has to identify itself before it is disconnected, in milliseconds.
 pub(crate) const IDENTIFY_TIMEOUT_MS: u64 = 15_000;
 /// Time an identified peer has to subscribe to gossip, in milliseconds. After that it is used only

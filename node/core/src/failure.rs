@@ -1,11 +1,11 @@
 //! Records the node's first fatal error (a storage failure or a panic), and finds the root causes
 //! of errors.
 
-use crate::exit::Exit;
 use std::error::Error;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use timecoin_common::exit::Exit;
 use tokio::sync::watch;
 
 /// The reason the node must stop.
@@ -85,7 +85,8 @@ impl Failure {
     }
 }
 
-pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
+/// Returns the message of a panic.
+pub fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
     panic
         .downcast_ref::<&str>()
         .copied()

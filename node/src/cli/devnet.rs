@@ -5,18 +5,20 @@
 //! `node.key`, `validator.key` and the database in `data/`.
 
 use super::failure::{Failure, Misuse};
-use crate::clock::date;
-use crate::config::{GenesisFile, history_beside};
-use crate::node::random_key;
-use crate::platform::make_public;
-use crate::store::{HistoryAt, create_history};
-use crate::wallet::{Phrase, create_key, create_private, read_key, read_private_text};
 use libp2p::Multiaddr;
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use timecoin_client::networks::{DEV_ENTROPY, FUNDED};
-use timecoin_protocol::address::{NetworkKind, Owner, address_text};
+use timecoin_client::cli::endpoints::{FUNDS, funded_keys};
+use timecoin_client::networks::DEV_ENTROPY;
+use timecoin_client::wallet::Phrase;
+use timecoin_common::files::{create_key, create_private, read_key, read_private_text};
+use timecoin_core::clock::date;
+use timecoin_core::config::{GenesisFile, history_beside};
+use timecoin_core::node::random_key;
+use timecoin_core::platform::make_public;
+use timecoin_core::store::{HistoryAt, create_history};
+use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::UNBONDING_EPOCHS_MIN;
 use timecoin_protocol::genesis::{Genesis, Params};
@@ -24,16 +26,12 @@ use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{Lock, Output};
 
-/// Initial balance of each funded address.
-pub const FUNDS: Amount = Amount(1_000_000 * UNITS_PER_TIME);
 /// Bond of each validator.
 const BOND: Amount = Amount(10_000 * UNITS_PER_TIME);
 /// Reward minted by each block.
 const REWARD: Amount = Amount(100 * UNITS_PER_TIME);
 /// Default number of blocks per epoch.
 pub const EPOCH_BLOCKS: u64 = 60;
-/// Account of the funded addresses.
-pub const ACCOUNT_FUNDED: u32 = 0;
 /// Account of the addresses that rewards are paid to.
 const ACCOUNT_PAYOUT: u32 = 1;
 /// Account of `timed traffic`.
@@ -230,16 +228,6 @@ impl Devnet {
 pub fn write_genesis(path: &Path, file: &GenesisFile) -> Result<(), Failure> {
     create_private(path, file.to_toml()?.as_bytes())?;
     make_public(path).map_err(|source| Failure::Io { action: "share", path: path.to_owned(), source })
-}
-
-/// Returns the keys of the funded addresses.
-pub fn funded_keys(phrase: &Phrase) -> Vec<SecretKey> {
-    phrase.keys(NetworkKind::Devnet, ACCOUNT_FUNDED, 0..FUNDED)
-}
-
-/// Returns the address of a key on a development network.
-pub fn dev_address(key: &SecretKey) -> String {
-    address_text(&Owner::from(&key.public()), NetworkKind::Devnet)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The way in which a node is installed, which decides how its operator types a command.
 
 use super::program::{program, quoted};
-use crate::platform::{Ownership, User, lacks_shell, ownership};
 use std::path::Path;
+use timecoin_core::platform::{Ownership, User, lacks_shell, ownership};
 
 /// The user of the Debian package's service.
 pub(super) const SERVICE_USER: &str = "timecoin";

@@ -3,12 +3,12 @@
 use super::console::{self, Log};
 use super::json_log::{self, JsonLines};
 use crate::cli::failure::Failure;
-use crate::config::LogConfig;
-use crate::failure::panic_text;
-use crate::store::{LongWork, is_panic_caught};
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::IsTerminal;
 use std::sync::LazyLock;
+use timecoin_core::config::LogConfig;
+use timecoin_core::failure::panic_text;
+use timecoin_core::store::{LongWork, is_panic_caught};
 use tracing::Level;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, reload};
@@ -19,7 +19,7 @@ const MUTED: &str = "libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=off,lib
                      libp2p_relay=off,libp2p_request_response=off,libp2p_yamux=off,yamux=off,quinn=off,soketto=off";
 
 /// The first panic that ended a thread.
-static DEAD_THREAD: LazyLock<crate::failure::Failure> = LazyLock::new(Default::default);
+static DEAD_THREAD: LazyLock<timecoin_core::failure::Failure> = LazyLock::new(Default::default);
 
 /// Starts logging to standard error.
 pub fn start(log: &LogConfig) -> Result<(), Failure> {
@@ -49,7 +49,7 @@ pub(crate) fn show_progress() {
 /// Lets the operator replace the filter of the running logger.
 fn allow_changes<S: 'static>(log: &LogConfig, handle: reload::Handle<EnvFilter, S>) {
     let reload = move |directives: &str| handle.reload(filter(directives)).map_err(|error| error.to_string());
-    crate::config::log_filter::register(&log.filter, Box::new(reload));
+    timecoin_core::config::log_filter::register(&log.filter, Box::new(reload));
 }
 
 /// Resolves when a thread of this process has died.

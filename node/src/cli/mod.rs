@@ -7,7 +7,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | messages | `installation`, `remedy`, `failure`, `json_log`, `console`, `logging` |
+//! | messages | `version`, `installation`, `remedy`, `failure`, `json_log`, `console`, `logging` |
 //! | commands | `devnet`, `faucet`, `dev`, `timed` |
 
 mod console;
@@ -20,20 +20,19 @@ mod json_log;
 mod logging;
 mod remedy;
 mod timed;
+mod version;
 
-pub use dev::{Account, Endpoints, NodeEndpoints};
-pub use failure::{Failure, Misuse};
-pub use timecoin_client::cli::main as time_cli_main;
-pub use timed::main as timed_main;
+pub use timed::main;
 
-use crate::exit::Exit;
-use crate::store::is_panic_caught;
+use failure::Failure;
 use output::Output;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::process::ExitCode;
 use std::time::Duration;
 use timecoin_client::cli::{completions, output, program};
-use timecoin_client::threads;
+use timecoin_common::exit::Exit;
+use timecoin_common::threads;
+use timecoin_core::store::is_panic_caught;
 use tokio::runtime::{Builder, Runtime};
 
 /// Maximum number of threads of a server's main runtime. A node's busy tasks have runtimes of their own.

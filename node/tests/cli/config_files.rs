@@ -1,7 +1,7 @@
 //! Tests of the repository's configuration files, and of the errors for invalid ones.
 
 use std::path::PathBuf;
-use timecoin_node::config::{DEFAULT_FILE, KEYS, NodeConfig, Override, Retention, Sources, load, parse};
+use timecoin_core::config::{DEFAULT_FILE, KEYS, NodeConfig, Override, Retention, Sources, load, parse};
 use timecoin_protocol::engine::Tuning;
 
 fn file_with(text: &str) -> (tempfile::TempDir, Sources) {
@@ -27,7 +27,7 @@ fn flag(key: &str, text: &str) -> Override {
 fn the_default_file_says_what_the_code_does() {
     let config = NodeConfig::default();
     assert_eq!(format!("{:?}", config.tuning), format!("{:?}", Tuning::default()));
-    assert_eq!(config.peers_max, timecoin_node::bounds::PEERS_MAX);
+    assert_eq!(config.peers_max, timecoin_core::bounds::PEERS_MAX);
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn addresses_that_lead_to_no_other_node_are_explained() {
 #[test]
 fn the_log_follows_the_quorum_and_watched_validators() {
     let network = NetworkDirectory::new(2);
-    let key = timecoin_node::wallet::read_key(&network.path("node-2/validator.key")).unwrap().public();
+    let key = timecoin_common::files::read_key(&network.path("node-2/validator.key")).unwrap().public();
     let first = Node::start(network.timed("node-1").env("TIMED_METRICS__WATCH", format!("berlin={key}")));
     let second = first.join(network.timed("node-2"));
     network.await_log("node-1", "watched validator is voting name=\"berlin\"");

@@ -41,7 +41,7 @@ fn a_release_gives_two_weeks_notice_of_each_new_rule_set_u_1() {
     if !has_programs(&["git"]) {
         return;
     }
-    let now = timecoin_node::clock::date().millis();
+    let now = timecoin_core::clock::date().millis();
     let (past, soon, later) = (now - DAY_MS, now + 14 * DAY_MS - 60_000, now + 14 * DAY_MS + 3_600_000);
     for (released, present, expected) in [
         (&[0, past][..], &[0, past, later][..], PASSED),

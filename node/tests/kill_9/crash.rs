@@ -5,8 +5,8 @@ use crate::support::{Chain, Choices};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use timecoin_core::store::{Opened, Store};
 use timecoin_harness::{Process, command};
-use timecoin_node::store::{Opened, Store};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::{Height, Round};
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 use std::time::Duration;
-use timecoin_node::config::{ConfigError, Effective, GenesisFile, Sources, load};
-use timecoin_node::node::{NodeBuilder, NodeError};
+use timecoin_core::config::{ConfigError, Effective, GenesisFile, Sources, load};
+use timecoin_core::node::{NodeBuilder, NodeError};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_testkit::{bond, devnet, key};
 

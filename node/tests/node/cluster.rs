@@ -4,10 +4,10 @@ use libp2p::Multiaddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
+use timecoin_core::node::{Node, NodeBuilder, NodeError, StartError};
+use timecoin_core::store::{HistoryAt, StoreError, create_history};
+use timecoin_core::view::Outcome;
 use timecoin_harness::{WAIT_TIMEOUT, await_room_for_cluster, within};
-use timecoin_node::node::{Node, NodeBuilder, NodeError, StartError};
-use timecoin_node::store::{HistoryAt, StoreError, create_history};
-use timecoin_node::view::Outcome;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::{Status, Tuning};
 use timecoin_protocol::genesis::Genesis;
@@ -73,7 +73,7 @@ impl Cluster {
     /// Starts a cluster with the given epoch length and block interval.
     pub async fn start_with_pace(validators: usize, epoch_blocks: u64, block_interval_ms: u64) -> Self {
         await_room_for_cluster();
-        timecoin_node::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
+        timecoin_core::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
         let user = SecretKey::from_seed(&[200; 32]);
         let mut cluster = Self {
             genesis: Arc::new(genesis(validators, &user, epoch_blocks, block_interval_ms)),

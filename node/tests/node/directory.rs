@@ -4,11 +4,11 @@
 use crate::support::{Fixture, fixture, validator};
 use libp2p::PeerId;
 use std::sync::Arc;
+use timecoin_core::bounds::{ANNOUNCED_STRANGERS_MAX, ANNOUNCEMENT_AHEAD_MS_MAX, ANNOUNCEMENT_DISTANCE_MS_MIN};
+use timecoin_core::clock::Clock;
+use timecoin_core::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
+use timecoin_core::network::Command;
 use timecoin_harness::WAIT_TIMEOUT;
-use timecoin_node::bounds::{ANNOUNCED_STRANGERS_MAX, ANNOUNCEMENT_AHEAD_MS_MAX, ANNOUNCEMENT_DISTANCE_MS_MIN};
-use timecoin_node::clock::Clock;
-use timecoin_node::masternodes::{Directory, DiscoveryEvents, ValidatorDiscovery};
-use timecoin_node::network::Command;
 use timecoin_protocol::engine::Verdict;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::wire::Announcement;

@@ -1,9 +1,9 @@
 //! Tests of checkpoints (T-2) and fork detection (T-4) in whole nodes.
 
 use crate::cluster::Cluster;
+use timecoin_common::exit::Exit;
+use timecoin_core::node::{NodeError, StartError};
 use timecoin_harness::WAIT_TIMEOUT;
-use timecoin_node::exit::Exit;
-use timecoin_node::node::{NodeError, StartError};
 use timecoin_protocol::hash::BlockHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;

@@ -3,8 +3,8 @@
 use crate::cluster::{COIN, Cluster};
 use crate::explain::server_of;
 use serde_json::{Value, json};
+use timecoin_core::rpc::RpcServer;
 use timecoin_harness::{http, within};
-use timecoin_node::rpc::RpcServer;
 use timecoin_protocol::bounds::ANCESTORS_MAX;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::GenesisHash;

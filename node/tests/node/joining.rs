@@ -6,14 +6,14 @@ use libp2p::PeerId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use timecoin_core::clock::Clock;
+use timecoin_core::driver::tags::request;
+use timecoin_core::masternodes::Directory;
+use timecoin_core::network::Command;
+use timecoin_core::store::{KeptSnapshots, Store};
+use timecoin_core::sync::SnapshotRequests;
+use timecoin_core::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use timecoin_harness::within;
-use timecoin_node::clock::Clock;
-use timecoin_node::driver::tags::request;
-use timecoin_node::masternodes::Directory;
-use timecoin_node::network::Command;
-use timecoin_node::store::{KeptSnapshots, Store};
-use timecoin_node::sync::SnapshotRequests;
-use timecoin_node::sync::fetch::{BLOCKLESS_MAX, Fetcher};
 use timecoin_protocol::bounds::REQUEST_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::engine::Signing;
@@ -115,7 +115,7 @@ async fn a_node_that_gets_no_blocks_asks_for_a_snapshot_whatever_blocks_it_has_d
 
 /// Returns the fetcher of a node whose one peer claims the greatest height, and its commands.
 pub fn far_behind(
-    view: &Arc<timecoin_node::view::View>,
+    view: &Arc<timecoin_core::view::View>,
     blockless_max: Duration,
 ) -> (Fetcher, mpsc::Receiver<Command>) {
     view.amend(|standing| standing.peers_height.0 = u64::MAX);

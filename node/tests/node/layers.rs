@@ -35,7 +35,7 @@ fn origin<'a>(parent: &'a str, name: &'a str) -> &'a str {
 
 #[test]
 fn no_module_uses_one_of_a_later_layer() {
-    for (parent, prefix) in [("src/lib.rs", "crate::"), ("src/cli/mod.rs", "crate::cli::"), (WALLET, "crate::")] {
+    for (parent, prefix) in [("core/src/lib.rs", "crate::"), ("src/cli/mod.rs", "crate::cli::"), (WALLET, "crate::")] {
         let text = read_to_string(parent).unwrap();
         let rows = text.lines().skip_while(|line| !line.contains("| layer |")).take_while(|line| line.contains('|'));
         let order: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
@@ -48,9 +48,6 @@ fn no_module_uses_one_of_a_later_layer() {
                 let source = read_to_string(&file).unwrap();
                 let lines = source.lines().take_while(|line| !line.ends_with("mod tests {"));
                 let code: String = lines.filter(|line| !line.trim().starts_with("//")).collect();
-                let uses_wallet_cli = names_after(&code, "timecoin_client::").any(|name| name == "cli");
-                let is_below_cli = order[place + 1..].contains(&"cli");
-                assert!(!(is_below_cli && uses_wallet_cli), "{} uses the wallet's command line", file.display());
                 for name in names_after(&code, prefix).chain(names_after(&code, &"super::".repeat(depth))) {
                     let home = if parent == WALLET { origin(&text, name) } else { name };
                     assert!(!order[place + 1..].contains(&home), "{} uses {name}", file.display());

@@ -5,11 +5,11 @@ use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use timecoin_core::config::{GenesisFile, Sources, load};
+use timecoin_core::network::PeerInfo;
+use timecoin_core::node::{Node, NodeBuilder};
 use timecoin_harness::http::post;
 use timecoin_harness::within;
-use timecoin_node::config::{GenesisFile, Sources, load};
-use timecoin_node::network::PeerInfo;
-use timecoin_node::node::{Node, NodeBuilder};
 use timecoin_protocol::validator::Height;
 
 /// A follower with RPC.

@@ -46,7 +46,7 @@ async fn an_evicted_payment_has_not_failed_and_can_be_sent_again_or_replaced_p_5
         assert_eq!(client.call("waittransactionfinality", json!([payment.txid()])).await.unwrap()["final"], true);
     }
     let refused = cluster.node(follower).view.submit(replaced, false).await;
-    assert!(matches!(refused, Err(timecoin_node::view::SubmitError::Refused(Refusal::SpentByFinal { .. }))));
+    assert!(matches!(refused, Err(timecoin_core::view::SubmitError::Refused(Refusal::SpentByFinal { .. }))));
     stop.cancel();
     server.ended().await;
     cluster.stop_all().await;

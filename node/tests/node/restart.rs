@@ -73,7 +73,7 @@ async fn a_network_of_one_validator_goes_on_alone_and_its_directory_is_free_afte
         cluster.stop(0).await;
         let dir = cluster.dir(0).to_owned();
         let genesis = std::sync::Arc::clone(&cluster.genesis);
-        let opened = tokio::task::spawn_blocking(move || timecoin_node::store::Store::open(&dir, &genesis).map(drop));
+        let opened = tokio::task::spawn_blocking(move || timecoin_core::store::Store::open(&dir, &genesis).map(drop));
         tokio::time::timeout(WAIT_TIMEOUT, opened).await.unwrap().unwrap().unwrap();
         cluster.restart(0).await;
     }

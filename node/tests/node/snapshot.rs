@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use std::path::Path;
-use timecoin_node::store::{SnapshotError, SnapshotSummary, Trust, export_snapshot, import_snapshot};
+use timecoin_core::store::{SnapshotError, SnapshotSummary, Trust, export_snapshot, import_snapshot};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::snapshot::HandoverError;
 use timecoin_protocol::validator::Height;

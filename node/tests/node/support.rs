@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_node::store::Store;
-use timecoin_node::view::{Call, View};
+use timecoin_core::store::Store;
+use timecoin_core::view::{Call, View};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::Time;
 use timecoin_protocol::genesis::Genesis;

@@ -1,6 +1,6 @@
 //! Published vectors: BIP-39 (Trezor's English ones) and SLIP-0010 for ed25519.
 
-use timecoin_node::wallet::Phrase;
+use timecoin_client::wallet::Phrase;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::keys::SecretKey;
 

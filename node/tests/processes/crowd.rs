@@ -7,9 +7,9 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_core::config::read_genesis;
+use timecoin_core::network::{Command, Event, NetworkConfig, listen};
 use timecoin_harness::{NetworkDirectory, Node, Port, command, run, until};
-use timecoin_node::config::read_genesis;
-use timecoin_node::network::{Command, Event, NetworkConfig, listen};
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +25,7 @@ struct LightPeers {
 
 impl LightPeers {
     fn start(network: &NetworkDirectory, validator: &Node, count: usize, is_public: bool) -> Self {
-        timecoin_node::platform::allow_many_files();
+        timecoin_core::platform::allow_many_files();
         let runtime = Runtime::new().unwrap();
         let genesis = read_genesis(&network.path("genesis.toml")).unwrap().hash();
         let id: PeerId = validator.ready["peer_id"].as_str().unwrap().parse().unwrap();

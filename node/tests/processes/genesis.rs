@@ -144,6 +144,6 @@ fn a_build_states_the_start_time_and_the_capacity() {
     assert!(built.out.contains("at most about 600 payments a second"), "{}", built.out);
     assert!(built.err.contains("one absent validator stops this network"), "{}", built.err);
     assert!(built.err.contains("days from now; check the date"), "{}", built.err);
-    let genesis = timecoin_node::config::read_genesis(&directory.path().join("genesis.toml")).unwrap();
+    let genesis = timecoin_core::config::read_genesis(&directory.path().join("genesis.toml")).unwrap();
     assert_eq!(genesis.time_ms, 4_071_816_000_000);
 }

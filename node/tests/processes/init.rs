@@ -3,8 +3,8 @@
 use crate::timed::{private, timed};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use timecoin_core::config::{GenesisFile, Sources, load, parse};
 use timecoin_harness::{Process, command, text};
-use timecoin_node::config::{GenesisFile, Sources, load, parse};
 
 /// Returns the content of all files in a directory.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

@@ -3,10 +3,10 @@
 use crate::support::{Node, call};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
+use timecoin_core::config::RpcConfig;
+use timecoin_core::rpc::RpcServer;
 use timecoin_harness::http::{exchange, post, post_with, request};
 use timecoin_harness::socket::{Socket, body};
-use timecoin_node::config::RpcConfig;
-use timecoin_node::rpc::RpcServer;
 use tokio::net::TcpStream;
 
 const ORIGIN: &str = "Origin: https://wallet.example";
@@ -88,7 +88,7 @@ async fn exports_stop_before_the_disk_is_full_and_go_on_once_they_are_deleted() 
     node.commit(&[]);
     let server = node.serve().await;
     let earlier = node.view.chain.dir().unwrap().join("chain-0.snapshot");
-    let free = timecoin_node::platform::free_bytes(node.dir.path()).unwrap();
+    let free = timecoin_core::platform::free_bytes(node.dir.path()).unwrap();
     std::fs::File::create(&earlier).unwrap().set_len(2 * free).unwrap(); // a sparse file
     let error = call(&server, "exportsnapshot", json!([])).await.unwrap_err();
     assert!(error["data"]["hint"].as_str().unwrap().contains("delete the files chain-*.snapshot"), "{error}");

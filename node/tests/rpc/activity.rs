@@ -2,7 +2,7 @@
 
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, owner};
 use serde_json::json;
-use timecoin_node::rpc::RpcServer;
+use timecoin_core::rpc::RpcServer;
 use timecoin_protocol::engine::Status;
 
 /// Returns the numbers of the active keys, if the answer is complete.

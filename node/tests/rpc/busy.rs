@@ -3,12 +3,12 @@
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, call, key};
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_core::config::PublicRpcConfig;
+use timecoin_core::driver::ViewWriter;
+use timecoin_core::rpc::{Calls, serve_public};
+use timecoin_core::view::Call;
 use timecoin_harness::http::post_with;
 use timecoin_harness::within;
-use timecoin_node::config::PublicRpcConfig;
-use timecoin_node::driver::ViewWriter;
-use timecoin_node::rpc::{Calls, serve_public};
-use timecoin_node::view::Call;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Event, Path, Status, Time};
 use timecoin_protocol::hash::Txid;

@@ -5,10 +5,10 @@ use jsonrpsee::client_transport::ws::WsTransportClientBuilder;
 use jsonrpsee::core::client::{ReceivedMessage, TransportReceiverT, TransportSenderT};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
+use timecoin_core::rpc::bounds::{BATCH_REQUESTS_MAX, REQUEST_BYTES_MAX, SUBSCRIPTIONS_PER_CONNECTION_MAX};
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{post, request, send};
 use timecoin_harness::socket::UPGRADE;
-use timecoin_node::rpc::bounds::{BATCH_REQUESTS_MAX, REQUEST_BYTES_MAX, SUBSCRIPTIONS_PER_CONNECTION_MAX};
 
 const COUNT: &str = r#"{"jsonrpc":"2.0","id":7,"method":"getblockcount"}"#;
 

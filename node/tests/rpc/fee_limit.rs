@@ -4,7 +4,7 @@ use crate::support::{Node, call, key};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use timecoin_node::view::Call;
+use timecoin_core::view::Call;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Gauges, Status};

@@ -10,9 +10,9 @@ use jsonrpsee::rpc_params;
 use jsonrpsee::ws_client::{WsClient, WsClientBuilder};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use timecoin_core::rpc::RpcServer;
+use timecoin_core::view::{Call, Outcome, Question};
 use timecoin_harness::soon;
-use timecoin_node::rpc::RpcServer;
-use timecoin_node::view::{Call, Outcome, Question};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::{Path, RejectReason, Status};
@@ -282,7 +282,7 @@ async fn a_subscriber_that_falls_behind_goes_on_from_the_blocks_if_it_began_with
     let client = connect(&server).await;
     let mut blocks = subscribe(&client, "blocks", rpc_params![1]).await;
     node.commit(&[]);
-    for number in 0..=timecoin_node::bounds::EVENTS_MAX as u64 + 1_000 {
+    for number in 0..=timecoin_core::bounds::EVENTS_MAX as u64 + 1_000 {
         let mut txid = [0; 32];
         txid[..8].copy_from_slice(&number.to_le_bytes());
         node.set_status(Txid(txid), Status::Prepared);
@@ -303,7 +303,7 @@ async fn subscriptions_to_few_and_to_many_txids_continue_after_lost_events() {
         let mut txids: Vec<Txid> = (0..others).map(|number| format!("{number:064x}").parse().unwrap()).collect();
         txids.extend(payments.iter().map(Transaction::txid));
         let mut finality = subscribe(&client, "finality", rpc_params![txids, false, 1]).await;
-        for (paid, later_events) in payments.iter().zip([0, timecoin_node::bounds::EVENTS_MAX, 0]) {
+        for (paid, later_events) in payments.iter().zip([0, timecoin_core::bounds::EVENTS_MAX, 0]) {
             node.commit(std::slice::from_ref(paid));
             (0..later_events).for_each(|_| node.set_status(Txid([9; 32]), Status::Prepared));
             // A replay may repeat the last block.
@@ -379,7 +379,7 @@ async fn a_subscriber_that_falls_behind_is_closed_and_told_how_to_catch_up() {
     // The test is single-threaded, so the subscription sees none of this until the next await.
     let missed = payment(&node, 0);
     node.commit(std::slice::from_ref(&missed));
-    for number in 0..=timecoin_node::bounds::EVENTS_MAX as u64 + 1_000 {
+    for number in 0..=timecoin_core::bounds::EVENTS_MAX as u64 + 1_000 {
         let mut txid = [0; 32];
         txid[..8].copy_from_slice(&number.to_le_bytes());
         node.set_status(Txid(txid), Status::Prepared);

@@ -4,10 +4,10 @@ use crate::support::Node;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_core::config::RpcConfig;
+use timecoin_core::rpc::{Calls, serve};
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{Response, exchange, get, post, post_with, request, send};
-use timecoin_node::config::RpcConfig;
-use timecoin_node::rpc::{Calls, serve};
 use tokio::net::TcpStream;
 
 const COUNT: &str = r#"{"jsonrpc":"2.0","id":7,"method":"getblockcount"}"#;
@@ -89,7 +89,7 @@ async fn a_form_is_refused_and_so_is_get() {
 async fn a_request_above_the_limit_is_refused() {
     let node = Node::new();
     let server = node.serve().await;
-    let limit = timecoin_node::rpc::bounds::REQUEST_BYTES_MAX as usize;
+    let limit = timecoin_core::rpc::bounds::REQUEST_BYTES_MAX as usize;
     let fill = |length: usize| format!("{COUNT}{}", " ".repeat(length - COUNT.len()));
     assert_eq!(post(server.address, &fill(limit)).await.status, 200);
     assert_eq!(post(server.address, &fill(limit + 1)).await.status, 413);
@@ -99,7 +99,7 @@ async fn a_request_above_the_limit_is_refused() {
 async fn a_batch_above_the_limit_is_refused_whole() {
     let node = Node::new();
     let server = node.serve().await;
-    let limit = timecoin_node::rpc::bounds::BATCH_REQUESTS_MAX as usize;
+    let limit = timecoin_core::rpc::bounds::BATCH_REQUESTS_MAX as usize;
     let batch = |length: usize| format!("[{}]", vec![COUNT; length].join(","));
     let answers = post(server.address, &batch(limit)).await.json();
     assert_eq!(answers.as_array().unwrap().len(), limit);

@@ -75,7 +75,7 @@ fn read(dirs: &[(&str, &[&str])]) -> BTreeMap<Module, String> {
 
 #[test]
 fn rpc_and_its_shared_types_have_no_circle() {
-    let mut node = read(&[("src/rpc", &["rpc"]), ("src/query", &["query"])]);
+    let mut node = read(&[("core/src/rpc", &["rpc"]), ("core/src/query", &["query"])]);
     assert_eq!(entangled(&node), [] as [Module; 0]);
     assert_eq!(entangled(&read(&[("api/src", &[])])), [] as [Module; 0]);
     node.get_mut(&["rpc", "context"].map(String::from)[..]).unwrap().push_str("use super::{bounds, method::Args};");
@@ -84,14 +84,16 @@ fn rpc_and_its_shared_types_have_no_circle() {
 
 #[test]
 fn the_status_and_the_wallet_have_no_circle() {
-    assert_eq!(entangled(&read(&[("src/status", &["status"])])), [] as [Module; 0]);
+    assert_eq!(entangled(&read(&[("core/src/status", &["status"])])), [] as [Module; 0]);
     let wallet = read(&[("client/src/payments/payer", &["payments", "payer"]), ("client/src/cli", &["cli"])]);
     assert_eq!(entangled(&wallet), [] as [Module; 0]);
 }
 
 #[test]
 fn queries_pages_and_metrics_do_not_use_rpc() {
-    for (module, text) in read(&[("src/query", &["query"]), ("src/web", &["web"]), ("src/metrics", &["metrics"])]) {
+    for (module, text) in
+        read(&[("core/src/query", &["query"]), ("core/src/web", &["web"]), ("core/src/metrics", &["metrics"])])
+    {
         assert!(!text.contains("rpc::"), "{module:?}");
     }
 }

@@ -3,7 +3,7 @@
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, genesis, key, owner};
 use redb::{Database, TableDefinition};
 use serde_json::{Value, json};
-use timecoin_node::rpc::RpcServer;
+use timecoin_core::rpc::RpcServer;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::Status;

@@ -4,8 +4,8 @@ use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, address, call, key};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use timecoin_core::view::{Call, SubmitError};
 use timecoin_harness::WAIT_TIMEOUT;
-use timecoin_node::view::{Call, SubmitError};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::EvidenceKind;
 use timecoin_protocol::codec::{decode, encode};
@@ -260,7 +260,7 @@ async fn a_test_says_what_would_happen_to_each_transaction() {
 }
 
 /// Returns the status and amount of each `listunspent` entry.
-async fn unspent(server: &timecoin_node::rpc::RpcServer, number: u8) -> Vec<(String, u64)> {
+async fn unspent(server: &timecoin_core::rpc::RpcServer, number: u8) -> Vec<(String, u64)> {
     let list = call(server, "listunspent", json!([address(number)])).await.unwrap();
     let mut found: Vec<_> = list
         .as_array()

@@ -3,7 +3,7 @@
 use crate::support::{COIN_UNITS, COINS, FEE_UNITS, Node, Reachable, address, call, key};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use timecoin_node::driver::ViewWriter;
+use timecoin_core::driver::ViewWriter;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Admitted, Event, Path, Status, Time};
 use timecoin_protocol::transaction::{OutPoint, Transaction};

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use timecoin_api::BootstrapPeer;
+use timecoin_core::config::PublicRpcConfig;
+use timecoin_core::rpc::{Calls, serve_public};
+use timecoin_core::view::MasternodeEntry;
 use timecoin_harness::http::{Response, post_with, request, send};
 use timecoin_harness::socket::{CONTINUATION, FIN, Socket, TEXT, body};
-use timecoin_node::config::PublicRpcConfig;
-use timecoin_node::rpc::{Calls, serve_public};
-use timecoin_node::view::MasternodeEntry;
 use tokio::io::AsyncReadExt;
 
 /// Starts the endpoint behind a proxy on this machine, so that tests can name their clients.

@@ -54,7 +54,7 @@ fn field_table(schema: &Value) -> String {
 
 fn method_section(method: &Value, old: &str) -> String {
     let name = text(&method["name"]);
-    let signature = timecoin_node::rpc::table::method(name).unwrap().signature();
+    let signature = timecoin_core::rpc::table::method(name).unwrap().signature();
     let mut section = format!("\n#### `{signature}`\n\n{}\n\n", text(&method["summary"]));
     for param in list(&method["params"]) {
         let note = if param["required"] == true { "" } else { ", optional" };

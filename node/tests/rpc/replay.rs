@@ -6,10 +6,10 @@ use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use timecoin_core::metrics::{self, Databases};
+use timecoin_core::network::Counters;
+use timecoin_core::view::{Outcome, ViewEvent};
 use timecoin_harness::http::get;
-use timecoin_node::metrics::{self, Databases};
-use timecoin_node::network::Counters;
-use timecoin_node::view::{Outcome, ViewEvent};
 use timecoin_protocol::engine::{Fallback, Path, Status};
 
 const COUNTERS: [&str; 5] = [
@@ -63,7 +63,7 @@ async fn peers_that_claim_to_be_ahead_do_not_hide_a_block_with_the_date_of_the_v
     get(address, "/metrics").await;
     node.view.amend(|standing| standing.peers_height.0 = u64::MAX);
     // The next block lies 4 s ahead of the corrected date, so this test may take 9 s.
-    let ahead_ms = timecoin_node::clock::date().millis() + 3_000 - node.view.state.load().time_ms;
+    let ahead_ms = timecoin_core::clock::date().millis() + 3_000 - node.view.state.load().time_ms;
     node.view.clock_ahead_ms.store(ahead_ms.cast_signed(), Ordering::Relaxed);
     assert_eq!(commit(&mut node, address, 0).await, [1, 1, 1, 1, 2]);
 }
@@ -72,11 +72,11 @@ async fn peers_that_claim_to_be_ahead_do_not_hide_a_block_with_the_date_of_the_v
 #[tokio::test]
 async fn history_that_arrives_before_the_height_of_the_peers_does_not_count() {
     let mut genesis = genesis();
-    genesis.time_ms = timecoin_node::clock::date().millis() - 20_000;
+    genesis.time_ms = timecoin_core::clock::date().millis() - 20_000;
     let mut node = Node::of(genesis);
     let address = serve(&node).await;
     node.commit(&[node.payment(2, &[node.coin(0)], &[(3, COIN_UNITS - FEE_UNITS)])]);
-    while !node.view.has_new_block(timecoin_node::clock::date().millis() + 2_000) {
+    while !node.view.has_new_block(timecoin_core::clock::date().millis() + 2_000) {
         node.commit(&[]);
     }
     let shown = get(address, "/metrics").await.body;

@@ -4,7 +4,7 @@ use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, genesis, key, o
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use timecoin_node::rpc::RpcServer;
+use timecoin_core::rpc::RpcServer;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::engine::{Path, Status};

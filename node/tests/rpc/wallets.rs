@@ -2,7 +2,7 @@
 
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, address, call, genesis, key};
 use serde_json::{Value, json};
-use timecoin_node::view::{Call, SubmitError};
+use timecoin_core::view::{Call, SubmitError};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::engine::{Admitted, Path, Refusal, Status};
 use timecoin_protocol::receipt::Receipt;

@@ -5,10 +5,10 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use serde_json::json;
 use std::sync::Arc;
+use timecoin_core::rpc::bounds::REQUEST_BYTES_MAX;
+use timecoin_core::rpc::{Calls, serve};
 use timecoin_harness::http::get;
 use timecoin_harness::socket::{CLOSE, CONTINUATION, FIN, PING, PONG, Socket, TEXT, body};
-use timecoin_node::rpc::bounds::REQUEST_BYTES_MAX;
-use timecoin_node::rpc::{Calls, serve};
 
 async fn open(node: &Node) -> Socket {
     Socket::open(node.serve().await.address, &[]).await.unwrap()

@@ -35,7 +35,7 @@ fn start(network: &NetworkDirectory, peer: Option<&Node>) -> Node {
 }
 
 impl Operator {
-    /// Starts a network whose blocks go to segments.
+    /// Starts a network, and waits until the node has a segment.
     fn of(validators: u8) -> Self {
         let network = NetworkDirectory::with_epochs(validators, 100_000);
         let mut others: Vec<Node> = Vec::new();
@@ -43,9 +43,9 @@ impl Operator {
             let mut timed = network.timed(&format!("node-{number}"));
             others.push(Node::start(timed.args(others.first().map(|peer| format!("--bootstrap={}", peer.address())))));
         }
-        let mut operator = Self { node: start(&network, others.first()), others, network };
-        operator.restart_after("timed db migrate --config node-1/config.toml");
-        operator
+        let node = start(&network, others.first());
+        node.await_height(1);
+        Self { node, others, network }
     }
 
     fn shell(&self, script: &str) -> Ran {

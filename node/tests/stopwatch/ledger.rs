@@ -58,8 +58,6 @@ fn one_of_four_validators_with_a_slow_ledger_says_so_and_delays_no_payment_d_10(
 fn a_stop_without_a_checkpoint_is_clean_and_still_exposes_a_bare_mount_and_a_stale_history_d_10() {
     let network = NetworkDirectory::with_blocks(1, 3_000, 600);
     let path = |name: &str| network.path("node-1").join(name);
-    drop(Node::start(network.timed("node-1").args(["--set", "validator.key_file="])));
-    maintain(&network, "db migrate").ok();
     let mut node = Node::start(&mut with_slow_ledger(&network));
     node.await_blocks(2);
     std::fs::copy(path("validator.key.history"), path("stale")).unwrap();

@@ -46,7 +46,7 @@ def methods(package: Path) -> Iterator[str]:
 
 def pages() -> Iterator[str]:
     """Yields the paths of the node's pages. Only its source lists them."""
-    for file in ("src/web/pages/mod.rs", "src/metrics/mod.rs"):
+    for file in ("core/src/web/pages/mod.rs", "core/src/metrics/mod.rs"):
         yield from re.findall(r'\.route\("(\S+)", get\(', (NODE_SOURCE / file).read_text())
     yield from (f"/wallet/{file.name}" for file in (NODE_SOURCE / "client/js/wallet").glob("*.html"))
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
-use timecoin_node::network::RequestKind;
+use timecoin_core::network::RequestKind;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;
 use timecoin_protocol::validator::{Epoch, Height};

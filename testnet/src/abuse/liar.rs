@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 use std::io;
 use std::net::Ipv4Addr;
 use std::time::Duration;
-use timecoin_node::network::{Command, Event, NetworkConfig, RequestKind, listen};
+use timecoin_core::network::{Command, Event, NetworkConfig, RequestKind, listen};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;

@@ -11,7 +11,7 @@ use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, gossipsub, 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
-use timecoin_node::network::{RequestKind, network_name};
+use timecoin_core::network::{RequestKind, network_name};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::Topic;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::thread;
-use timecoin_node::platform::{BEHIND_EVERYBODY, lower_priority};
+use timecoin_core::platform::{BEHIND_EVERYBODY, lower_priority};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;

@@ -47,12 +47,10 @@ impl Oracle {
         // Later answers cannot show an earlier state (P-9), so this one vouches for them all.
         let info = inquiry.ask("getblockchaininfo", json!([])).await?;
         let is_current = is_true(&info, "current");
-        // Wallets of older releases read only this field.
-        let vouches = is_current || !is_true(&info, "initialblockdownload");
 
         let finals = self.finals();
         let (due, fresh) = finals.split_at(finals.partition_point(|(at_us, _)| *at_us < due_us));
-        if vouches {
+        if is_current {
             for (_, payment) in due.iter().rev().take(LATEST_MAX) {
                 inquiry.expect_shown(payment.txid).await?;
             }
@@ -65,7 +63,7 @@ impl Oracle {
         }
         let sampled: Vec<&(u64, &Signed)> = due.sample(rng, SAMPLED_MAX).collect();
         for (_, payment) in sampled {
-            if vouches {
+            if is_current {
                 inquiry.expect_shown(payment.txid).await?;
             }
             inquiry.send_again(payment).await?;

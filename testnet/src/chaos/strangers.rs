@@ -8,7 +8,7 @@ use crate::load::funding;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use timecoin_node::wallet::read_key;
+use timecoin_common::files::read_key;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::{PublicKey, SecretKey};
 use timecoin_protocol::rules::RuleSet;

@@ -8,8 +8,8 @@ use clap::Args;
 use serde::Serialize;
 use std::fmt;
 use std::path::PathBuf;
-use timecoin_node::exit::Exit;
-use timecoin_node::platform::StopSignals;
+use timecoin_common::exit::Exit;
+use timecoin_core::platform::StopSignals;
 
 /// Arguments of `abuse`.
 #[derive(Clone, Debug, Args)]

@@ -9,8 +9,8 @@ use crate::load::{PAYMENTS_MAX, RATE_MAX};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_node::exit::Exit;
-use timecoin_node::platform::StopSignals;
+use timecoin_common::exit::Exit;
+use timecoin_core::platform::StopSignals;
 
 /// Arguments of `chaos`.
 #[derive(Clone, Debug, Args)]

@@ -14,8 +14,8 @@ use clap::Args;
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_node::exit::Exit;
-use timecoin_node::platform::StopSignals;
+use timecoin_common::exit::Exit;
+use timecoin_core::platform::StopSignals;
 
 /// Maximum number of accounts in a run.
 const ACCOUNTS_MAX: i64 = 100_000;

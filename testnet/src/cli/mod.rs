@@ -14,8 +14,8 @@ use serde_json::Value;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
-use timecoin_client::wallet::{check_json_kind, check_kind};
-use timecoin_node::exit::Exit;
+use timecoin_common::exit::Exit;
+use timecoin_common::files::{check_json_kind, check_kind};
 
 /// Clusters, load and simulation for TimeCoin.
 #[derive(Debug, Parser)]

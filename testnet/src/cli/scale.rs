@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
-use timecoin_node::exit::Exit;
+use timecoin_common::exit::Exit;
 
 /// Default seed.
 const SEED: u64 = 1;

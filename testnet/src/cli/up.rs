@@ -7,8 +7,8 @@ use crate::failure::Failure;
 use clap::Args;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use std::path::{Path, PathBuf};
-use timecoin_node::exit::Exit;
-use timecoin_node::platform::StopSignals;
+use timecoin_common::exit::Exit;
+use timecoin_core::platform::StopSignals;
 
 /// Arguments of `up`.
 #[derive(Clone, Debug, Args)]

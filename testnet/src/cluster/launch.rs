@@ -6,7 +6,8 @@ use crate::endpoints::{Account, Endpoints, NodeEndpoints};
 use crate::failure::{Failure, Misuse};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use timecoin_node::wallet::{Phrase, read_private_text};
+use timecoin_client::wallet::Phrase;
+use timecoin_common::files::read_private_text;
 use timecoin_protocol::hash::GenesisHash;
 use tokio::process::Command;
 

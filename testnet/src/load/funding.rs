@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use timecoin_api::StatusName;
 use timecoin_client::{Chain, Error, Trust, unproven};
-use timecoin_node::cli::Failure as NodeFailure;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{DUST_UNITS, FEE_RATE_MIN, TRANSACTION_BYTES_MAX};
@@ -130,13 +129,15 @@ async fn committed(clients: &[Arc<NodeClient>], made: &[(Batch, Txid)]) -> Resul
 }
 
 /// Returns the largest coin of each funded account.
-async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Vec<Purse>, NodeFailure> {
+async fn purses(clients: &[Arc<NodeClient>], endpoints: &Endpoints) -> Result<Vec<Purse>, Failure> {
     let trust = Trust { genesis: Some(endpoints.genesis_hash), ..Trust::default() };
     let mut purses = Vec::new();
     for (account, client) in endpoints.accounts.iter().zip(clients.iter().cycle()) {
         let Some(key) = account.key() else { continue };
         let chain = Chain::connect(client.node().clone(), trust.clone()).await?;
-        let coins = unproven::coins(chain.client(), std::slice::from_ref(&key), chain.network().kind).await?;
+        let coins = unproven::coins(chain.client(), std::slice::from_ref(&key), chain.network().kind)
+            .await
+            .map_err(timecoin_client::Error::from)?;
         let largest = coins.into_iter().max_by_key(|coin| coin.amount);
         purses.extend(largest.map(|coin| Purse {
             key,
@@ -227,7 +228,7 @@ async fn finish(
         match purse.chain.send(&transaction, max_fee, FINAL_TIMEOUT).await {
             // A busy node has not decided it. Offering the same transaction again cannot pay twice.
             Err(Error::NotFinal { .. }) if Instant::now() < end => {}
-            sent => return Ok(sent.map_err(NodeFailure::from)?.txid),
+            sent => return Ok(sent?.txid),
         }
     }
 }

@@ -15,7 +15,7 @@ use rand_chacha::ChaCha12Rng;
 use serde_json::json;
 use std::sync::Arc;
 use timecoin_api::OutputSet;
-use timecoin_node::bounds::CHECKPOINT_ROWS;
+use timecoin_core::bounds::CHECKPOINT_ROWS;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::keys::SecretKey;
 use timecoin_protocol::transaction::Input;

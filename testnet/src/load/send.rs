@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use timecoin_api::Submission;
-use timecoin_node::rpc::bounds::SENT_TRANSACTIONS_MAX;
+use timecoin_core::rpc::bounds::SENT_TRANSACTIONS_MAX;
 use tokio::sync::Notify;
 
 /// Refusal reason for a payment that was skipped because its parent was not accepted.

@@ -7,7 +7,7 @@ use redb::StorageBackend;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use timecoin_node::store::{Disks, SegmentFolder};
+use timecoin_core::store::{Disks, SegmentFolder};
 
 /// One of a node's files. The segments belong to `Blocks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,8 +9,8 @@ use super::node::Node;
 use super::report::Violation;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use timecoin_node::bounds::REQUEST_TIMEOUT_MS;
-use timecoin_node::driver::consensus::TurnError;
+use timecoin_core::bounds::REQUEST_TIMEOUT_MS;
+use timecoin_core::driver::consensus::TurnError;
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 use timecoin_protocol::codec::encoded_len;
 use timecoin_protocol::engine::{Effect, Input, PeerTag, ReplyTag, RequestId, Time};
@@ -31,8 +31,6 @@ struct Line {
     bytes_per_ms: u64,
     /// Share of packets that are lost.
     loss: f64,
-    /// Whether the peer refuses requests for blocks that arrive together, as releases up to 0.4.0 do (N-16).
-    refuses_overlap: bool,
 }
 
 impl Line {
@@ -41,7 +39,6 @@ impl Line {
             round_trip_ms: 20 + chance.below(1_980),
             bytes_per_ms: 16 << chance.below(8),
             loss: if chance.happens(0.5) { 0.0 } else { chance.below(101) as f64 / 1_000.0 },
-            refuses_overlap: chance.happens(0.25),
         }
     }
 
@@ -49,9 +46,7 @@ impl Line {
     fn bound_ms(&self, bytes: u64) -> u64 {
         // With loss, a long answer waits for the repeats of its packets, and for repeats of those.
         let exchange_ms = if self.loss > 0.0 { 3 * self.round_trip_ms } else { self.round_trip_ms };
-        // One request at a time takes twice as many.
-        let exchanges = if self.refuses_overlap { 20 } else { 10 };
-        3 * bytes / (2 * self.bytes_per_ms) + exchanges * exchange_ms + 1_000
+        3 * bytes / (2 * self.bytes_per_ms) + 10 * exchange_ms + 1_000
     }
 }
 
@@ -69,16 +64,13 @@ impl End {
     }
 
     /// Runs a turn with the messages that have arrived, and returns its effects.
-    fn step(&mut self, now: Time, line: &Line) -> Result<Vec<Effect>, TurnError> {
+    fn step(&mut self, now: Time) -> Result<Vec<Effect>, TurnError> {
         let arrived = self.incoming.iter().take_while(|(at, _)| *at <= now).count();
         let mut inputs = Vec::new();
         let mut effects = Vec::new();
         for (_, input) in self.incoming.drain(..arrived) {
             if let Input::Asked(_, tag, Request::Blocks(request)) = input {
-                // The engine takes an empty answer like a refusal.
-                let is_refused = line.refuses_overlap && !effects.is_empty();
-                let blocks = if is_refused { Vec::new() } else { self.node.blocks(request)? };
-                effects.push(Effect::Respond(tag, Response::Blocks(blocks)));
+                effects.push(Effect::Respond(tag, Response::Blocks(self.node.blocks(request)?)));
             } else {
                 inputs.push(input);
             }
@@ -154,7 +146,7 @@ fn catch_up(line: &Line, chance: &mut Chance) -> Result<Option<String>, TurnErro
     peer.node.start(now)?;
     while peer.node.height() < HEAD_START {
         now = now.plus_ms(genesis.params.block_interval_ms);
-        peer.step(now, line)?;
+        peer.step(now)?;
     }
     let block_bytes = peer.node.block(HEAD_START)?.map_or(0, |block| encoded_len(&*block) as u64);
     let start = now;
@@ -169,8 +161,8 @@ fn catch_up(line: &Line, chance: &mut Chance) -> Result<Option<String>, TurnErro
         from_newcomer.into_iter().for_each(|effect| peer.carry(effect, now, line, chance));
         let next_event = peer.next_event().into_iter().chain(newcomer.next_event()).min();
         now = next_event.unwrap_or(now).max(Time(now.0 + 1));
-        peer.step(now, line)?.into_iter().for_each(|effect| newcomer.carry(effect, now, line, chance));
-        from_newcomer = newcomer.step(now, line)?;
+        peer.step(now)?.into_iter().for_each(|effect| newcomer.carry(effect, now, line, chance));
+        from_newcomer = newcomer.step(now)?;
     }
     Ok(None)
 }
@@ -188,9 +180,7 @@ mod tests {
     /// Regression test: an answer that took over a second halved the next request, down to one block.
     #[test]
     fn a_newcomer_becomes_level_over_a_round_trip_of_more_than_a_second_n_22() {
-        for refuses_overlap in [false, true] {
-            let line = Line { round_trip_ms: 1_500, bytes_per_ms: 1_250, loss: 0.0, refuses_overlap };
-            assert_eq!(catch_up(&line, &mut Chance::new(0)).unwrap(), None, "{line:?}");
-        }
+        let line = Line { round_trip_ms: 1_500, bytes_per_ms: 1_250, loss: 0.0 };
+        assert_eq!(catch_up(&line, &mut Chance::new(0)).unwrap(), None, "{line:?}");
     }
 }

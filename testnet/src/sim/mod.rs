@@ -3,7 +3,7 @@
 //!
 //! The network delays, drops, reorders and duplicates messages, and partitions. Disks lose power,
 //! tear unsynced writes, fill up and slow down. Processes are killed, and validators lie. Each node
-//! is a `Consensus` from `timecoin_node::driver` over `Store::open_on` with a simulated disk. As in
+//! is a `Consensus` from `timecoin_core::driver` over `Store::open_on` with a simulated disk. As in
 //! the real driver, a turn takes all waiting inputs, and its effects are released after the sync.
 //!
 //! The parts are [`Scenario`] and [`Accidents`] (parameters), `world` (the event queue), `node`, `disk`, `network`,

@@ -7,8 +7,8 @@ use super::disk::{Backup, FileName};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_node::config::Retention;
-use timecoin_node::store::{
+use timecoin_core::config::Retention;
+use timecoin_core::store::{
     DirectoryLock, HistoryAt, KeptSnapshots, Maintenance, Store, StoreFile, Trust, import_snapshot,
 };
 use timecoin_protocol::genesis::Genesis;

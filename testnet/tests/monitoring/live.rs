@@ -84,7 +84,7 @@ async fn start_cluster(nodes: usize, directory: &Path) -> Cluster {
     let directory = directory.join("cluster");
     let init = format!("init --validators {nodes} --block-time 500 --epoch-blocks 10 --output");
     assert!(output(command(timed()).args(init.split(' ')).arg(&directory)).status.success());
-    let key = timecoin_node::wallet::read_key(&directory.join("node-1/validator.key")).unwrap();
+    let key = timecoin_common::files::read_key(&directory.join("node-1/validator.key")).unwrap();
     let mut options = options(nodes, &directory, 10, Some(&format!("metrics.watch=first={}", key.public())));
     options.settings.extend(["validator.name=one of them", "node.prune=5GB"].map(str::to_owned));
     Cluster::start(&ClusterOptions { block_time_ms: 500, ..options }).await.unwrap()

@@ -1,4 +1,4 @@
-//! Payees need no upgrade for ids (`SPEC.md` L-14), and the last release refuses a network that begins at set 5 (G-4).
+//! `time-cli` and the JavaScript package, also those of the last release, get paid with ids (`SPEC.md` L-14).
 
 use super::wallets::program;
 use crate::support::{self, options};
@@ -101,17 +101,4 @@ async fn the_wallets_of_a_release_get_paid_with_ids() {
     let package = std::env::var_os("TIMECOIN_OLD_PACKAGE").map(PathBuf::from).filter(|package| package.exists());
     let timed = program("TIMECOIN_NEW_PROGRAMS", "timed");
     Box::pin(get_paid(&program("TIMECOIN_OLD_PROGRAMS", "time-cli"), package, &timed)).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the programs of a release: testnet/upgrade-test"]
-async fn the_node_of_a_release_refuses_a_network_that_begins_at_a_set_which_it_lacks_g_4() {
-    let home = tempfile::tempdir().unwrap();
-    let [old, new] = ["TIMECOIN_OLD_PROGRAMS", "TIMECOIN_NEW_PROGRAMS"].map(|variable| program(variable, "timed"));
-    let options = ClusterOptions { program: new, ..options(1, &home.path().join("net"), 5, None) };
-    let cluster = Cluster::start(&options).await.unwrap();
-    let old = |line: &str| run(command(&old).args(line.split(' ')).current_dir(&home));
-    old("init --dir by-file --genesis net/genesis.toml").fails_with("output");
-    old(&format!("init --dir by-peer --bootstrap {}", cluster.endpoints().nodes[0].addresses[0])).fails_with("invalid");
-    assert!(cluster.stop().await);
 }

@@ -26,7 +26,7 @@ fn found(old: &ClusterOptions) -> Vec<String> {
     assert!(output(timed.arg("--output").arg(&old.directory)).status.success());
     let nodes = || (1..=SHARES.len()).map(|number| old.directory.join(format!("node-{number}")));
     let key =
-        |node: PathBuf| timecoin_node::wallet::read_key(&node.join("validator.key")).unwrap().public().to_string();
+        |node: PathBuf| timecoin_common::files::read_key(&node.join("validator.key")).unwrap().public().to_string();
     let keys: Vec<String> = nodes().map(key).collect();
     let mut file: toml::Table = std::fs::read_to_string(old.directory.join("genesis.toml")).unwrap().parse().unwrap();
     for output in file["outputs"].as_array_mut().unwrap() {
@@ -55,9 +55,11 @@ async fn upgrade(released: Option<&Path>, program: &Path, block_time_ms: u64, se
         block_time_ms,
         ..options(SHARES.len(), &directory.path().join("net"), 60, None)
     };
-    let old = match released {
-        Some(released) => ClusterOptions { program: released.to_owned(), ..new.clone() },
-        None => ClusterOptions { rules: Some(4), settings: vec!["consensus.rules_max=4".to_owned()], ..new.clone() },
+    let old = ClusterOptions {
+        program: released.unwrap_or(program).to_owned(),
+        rules: Some(4),
+        settings: vec!["consensus.rules_max=4".to_owned()],
+        ..new.clone()
     };
     let keys = found(&old);
     let patience_s = block_time_ms; // a thousand blocks, or fifty turns

@@ -37,7 +37,7 @@ impl Chain {
     pub(crate) async fn id_spends(&self, coins: &[OutPoint]) -> Result<Vec<Option<IdSpend>>, Error> {
         let (view, spends) = self.client().id_spends(coins).await?;
         self.ensure_same_network(&view)?;
-        Ok(spends?)
+        Ok(spends)
     }
 
     /// Returns the state of each coin, from the first node that can prove all spenders, or else from the last.

@@ -129,7 +129,7 @@ async fn make(
             if known < (end + GAP).min(ADDRESSES_MAX) {
                 look_ahead(&wallet, end, state.as_ref());
             }
-            wallet.seal(&passphrase)?.replace(&path)?;
+            wallet.seal(&Keystore::spelling(&passphrase))?.replace(&path)?;
             wallet.addresses()
         }
         (WalletFile::WatchOnly(mut wallet), _) if end <= wallet.keys.len() => {

@@ -1,10 +1,10 @@
 //! Genesis files, as far as they concern a client.
 
 use crate::Error;
-use crate::networks::PUBLIC_NETWORKS;
 use crate::text::{json_fault, parse_toml, read_text};
 use serde::Deserialize;
 use std::path::Path;
+use timecoin_common::networks::PUBLIC_NETWORKS;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;
 

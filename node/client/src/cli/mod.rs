@@ -8,6 +8,7 @@ mod definition;
 mod deliver;
 mod draft_file;
 mod draft_ids;
+pub mod endpoints;
 mod group;
 mod history;
 mod id_status;
@@ -41,8 +42,7 @@ mod wallet_file;
 mod watch;
 
 // For the commands of `timed`.
-#[doc(hidden)]
-pub use {crate::platform::forbid_core_dumps, receipt::qr_code, terminal::confirm};
+pub use {receipt::qr_code, terminal::confirm};
 
 use crate::Error;
 use crate::text::{clean_path, clean_text};
@@ -143,7 +143,7 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    forbid_core_dumps();
+    crate::platform::forbid_core_dumps();
     let mut words: Vec<OsString> = std::env::args_os().collect();
     watch::exec_last(&mut words, TimeCli::command);
     let line: TimeCli = parse_from(words);

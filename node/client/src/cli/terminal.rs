@@ -31,9 +31,9 @@ pub fn chosen_passphrase(file: Option<&Path>, name: &str, flag: &str) -> Result<
 /// Unlocks a keystore, and returns the wallet with the passphrase that opened it.
 pub fn unlock(keystore: &Keystore, file: Option<&Path>) -> Result<(UnlockedWallet, Zeroizing<String>), Error> {
     for passphrase in readings(file, "passphrase", FLAG)? {
-        match keystore.unlock_spelled(&passphrase) {
+        match keystore.unlock(&passphrase) {
             Err(KeystoreError::Locked) => {}
-            opened => return Ok(opened?),
+            opened => return Ok((opened?, passphrase)),
         }
     }
     Err(KeystoreError::Locked.into())

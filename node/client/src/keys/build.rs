@@ -1,9 +1,9 @@
 //! Builds and signs payments, bonds and withdrawals without a node, under the first rule set.
 //! [`Wallet`](crate::Wallet) follows the rules in force instead.
 
-use super::amount::format_time;
 use super::coins::{Coin, Selection, SelectionError, Target, choose, signed_len};
 use super::sign::{Fees, sign};
+use timecoin_common::amount::format_time;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, DUST_UNITS, FEE_RATE_MIN, MEMO_BYTES_MAX};

@@ -4,8 +4,8 @@
 //! Otherwise picks the largest coins first, to minimize inputs. Change that is dust or uneconomical
 //! goes to the fee. Coins that would be partly burned come last.
 
-use super::amount::format_time;
 use std::cmp::Reverse;
+use timecoin_common::amount::format_time;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encoded_len;

@@ -5,13 +5,13 @@
 //! Argon2id key. The header is authenticated, so unlocking detects a changed address or network.
 
 use super::phrase::{ACCOUNT, Phrase};
-use super::private_file::{PrivateFileError, create_private, read_private_text, replace_private};
 use crate::keys::ADDRESSES_MAX;
 use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{ChaCha20Poly1305, Key, KeyInit, Nonce};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
+use timecoin_common::files::{PrivateFileError, create_private, read_private_text, replace_private};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::keys::SecretKey;
 use unicode_normalization::UnicodeNormalization as _;
@@ -261,22 +261,13 @@ impl Keystore {
     /// # Errors
     /// [`KeystoreError::Locked`] if the passphrase is wrong or anything in the file was changed.
     pub fn unlock(&self, passphrase: &str) -> Result<UnlockedWallet, KeystoreError> {
-        self.unlock_spelled(passphrase).map(|(wallet, _)| wallet)
-    }
-
-    /// Returns the wallet with the spelling that opened it. Sealing under that spelling again keeps
-    /// the file open to older programs, which try no other.
-    pub(crate) fn unlock_spelled(
-        &self,
-        passphrase: &str,
-    ) -> Result<(UnlockedWallet, Zeroizing<String>), KeystoreError> {
         let mut spellings = vec![Zeroizing::new(passphrase.to_owned())];
         spellings.extend(normal_forms(passphrase).into_iter().filter(|form| **form != passphrase));
         spellings.dedup();
         for spelling in spellings {
             match self.decrypt(&spelling) {
                 Err(KeystoreError::Locked) => {}
-                opened => return Ok((opened?, spelling)),
+                opened => return opened,
             }
         }
         Err(KeystoreError::Locked)

@@ -11,9 +11,6 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
 
-/// Maximum length of a wallet page's URL, in bytes.
-const URL_BYTES_MAX: usize = 200;
-
 /// A key whose money goes to anyone who has its link.
 #[derive(Clone, Debug)]
 pub struct Voucher {
@@ -66,22 +63,6 @@ impl FromStr for Voucher {
         let share = fields.split_once("amount=").map(|(_, amount)| parse_amount(amount)).transpose()?;
         Ok(Self { key: SecretKey::from_seed(&seed), share })
     }
-}
-
-/// Reads the URL of a wallet page, and ends it with a slash.
-///
-/// # Errors
-/// It is no web URL, or has characters that are unsafe in commands and pages.
-pub fn read_page_url(text: &str) -> Result<String, String> {
-    let url = clean_text(text).trim_end_matches("index.html").trim_end_matches('/');
-    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:/%[]".contains(&byte);
-    if rest.is_empty() || url.len() >= URL_BYTES_MAX || !rest.bytes().all(is_plain) {
-        return Err(format!(
-            "write a URL like https://wallet.example.org/wallet/, of up to {URL_BYTES_MAX} letters, digits and -._:/%"
-        ));
-    }
-    Ok(format!("{url}/"))
 }
 
 #[cfg(test)]

@@ -188,9 +188,10 @@ fn the_core_does_no_io() {
             "system",
             "sim",
             "files.rs",
-            "keyfile.rs",
+            "files",
             "keystore.rs",
-            "private_file.rs",
+            "platform.rs",
+            "threads.rs",
             "main.rs",
             "neighbours.rs",
         ];
@@ -216,4 +217,5 @@ fn the_core_does_no_io() {
         }
     }
     check("src".as_ref());
+    check("../common/src".as_ref());
 }

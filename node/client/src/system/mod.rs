@@ -6,7 +6,6 @@ mod proxy;
 mod route;
 mod sender;
 mod storage;
-pub mod threads;
 mod tunnel;
 
 pub(crate) use endpoint::{tls_error, tls_for};

@@ -1,7 +1,7 @@
 //! Key files for validator and node keys. Each holds an RFC 8032 seed as 64 hexadecimal digits, and
 //! is readable only by its owner.
 
-use super::private_file::{PrivateFileError, create_private, read_private_text};
+use super::{PrivateFileError, create_private, read_private_text};
 use std::path::Path;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;

@@ -1,5 +1,9 @@
 //! Owner-only files (mode 0600), written atomically.
 
+mod key;
+
+pub use key::{create_key, read_key};
+
 use crate::platform::{Permissions, permissions, sync_directory};
 use crate::text::{directory_error, read_from};
 use std::fs::File;
@@ -121,7 +125,7 @@ fn write_beside(path: &Path, content: &[u8]) -> Result<tempfile::NamedTempFile, 
 }
 
 /// Follows symbolic links to the file, which need not exist. Renaming onto a link would replace it.
-pub(crate) fn link_target(path: &Path) -> PathBuf {
+pub fn link_target(path: &Path) -> PathBuf {
     const LINKS_MAX: usize = 40;
     let next = |link: &PathBuf| link.read_link().ok().map(|target| directory_of(link).join(target));
     std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).last().unwrap_or_default()

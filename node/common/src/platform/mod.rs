@@ -6,14 +6,15 @@
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-pub(crate) use system::{claim, lock_directory, permissions, quote, temporary_directory, without_echo};
+pub(crate) use system::permissions;
+pub use system::{claim, lock_directory, quote, temporary_directory, without_echo};
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
 
 /// The byte that Ctrl-C leaves in the input during `without_echo`.
-pub(crate) const CTRL_C: u8 = 3;
+pub const CTRL_C: u8 = 3;
 
 /// The Unix permissions of an open file.
 #[derive(Clone, Copy, Debug)]
@@ -22,11 +23,6 @@ pub(crate) struct Permissions {
     pub(crate) is_read_only_mount: bool,
     /// Whether this process runs in a Kubernetes pod, and is a member of the file's group.
     pub(crate) has_pod_group: bool,
-}
-
-/// Creates the state directory of a wallet that was given none. It is removed when it is dropped.
-pub(crate) fn temporary_state() -> Result<tempfile::TempDir, crate::Error> {
-    tempfile::tempdir().map_err(crate::Error::io("write to", std::env::temp_dir()))
 }
 
 /// Makes the creation, renaming or removal of files in a directory survive a power failure.
@@ -51,7 +47,7 @@ pub fn forbid_core_dumps() {
 }
 
 /// Opens or creates a file that exists only to be locked.
-pub(crate) fn open_lock_file(path: &Path) -> io::Result<File> {
+pub fn open_lock_file(path: &Path) -> io::Result<File> {
     // Windows may refuse to truncate a file that another process has locked.
     File::options().write(true).create(true).truncate(false).open(path)
 }

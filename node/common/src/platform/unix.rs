@@ -32,7 +32,7 @@ pub(super) fn forbid_core_dumps() {
 }
 
 /// Returns this user's directory among the system's temporary files, if nobody else can enter it.
-pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
+pub fn temporary_directory(create: bool) -> Option<PathBuf> {
     let user = geteuid().as_raw();
     let path = std::env::temp_dir().join(format!("timecoin-{user}"));
     if create {
@@ -43,14 +43,14 @@ pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
 }
 
 /// Waits for a directory's lock, which lasts until the returned file is dropped.
-pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
+pub fn lock_directory(directory: &Path) -> io::Result<File> {
     let file = File::open(directory)?;
     file.lock().map(|()| file)
 }
 
 /// Opens a file as its only writer, for appending. Returns `None` if it has a writer. Other
 /// processes can still read it.
-pub(crate) fn claim(path: &Path) -> io::Result<Option<File>> {
+pub fn claim(path: &Path) -> io::Result<Option<File>> {
     let file = File::options().read(true).append(true).open(path)?;
     match file.try_lock() {
         Ok(()) => Ok(Some(file)),
@@ -76,7 +76,7 @@ fn is_member_of(group: u32) -> io::Result<bool> {
 
 /// Hides typed text while `read` runs. Ctrl-C only ends the line, and `read` then fails as interrupted.
 /// Its signal follows once the terminal is restored.
-pub(crate) fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let before = tcgetattr(stdin())?;
     let mut silent = before.clone();
     silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
@@ -91,6 +91,6 @@ pub(crate) fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Resul
 }
 
 /// Quotes a word for the shell.
-pub(crate) fn quote(word: &str) -> String {
+pub fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

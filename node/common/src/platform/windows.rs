@@ -34,7 +34,7 @@ pub(super) fn create_private_directory(path: &Path) -> io::Result<()> {
 pub(super) const fn forbid_core_dumps() {}
 
 /// Returns a directory among the temporary files, which are each user's own.
-pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
+pub fn temporary_directory(create: bool) -> Option<PathBuf> {
     let path = std::env::temp_dir().join("timecoin");
     if create {
         create_private_directory(&path).ok()?;
@@ -43,7 +43,7 @@ pub(crate) fn temporary_directory(create: bool) -> Option<PathBuf> {
 }
 
 /// Waits for a directory's lock, which lasts until the returned file is dropped.
-pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
+pub fn lock_directory(directory: &Path) -> io::Result<File> {
     // Windows locks only files.
     let file = open_lock_file(&directory.join(".timecoin.lock"))?;
     file.lock().map(|()| file)
@@ -51,7 +51,7 @@ pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
 
 /// Opens a file as its only writer, for appending. Returns `None` if it has a writer. Other
 /// processes can still read it.
-pub(crate) fn claim(path: &Path) -> io::Result<Option<File>> {
+pub fn claim(path: &Path) -> io::Result<Option<File>> {
     // A lock would keep readers out, too.
     match File::options().append(true).share_mode(FILE_SHARE_READ | FILE_SHARE_DELETE).open(path) {
         Err(error) if is_one_of(&error, &[ERROR_SHARING_VIOLATION]) => Ok(None),
@@ -65,7 +65,7 @@ pub(crate) fn permissions(_file: &File) -> io::Result<Option<Permissions>> {
 }
 
 /// Hides typed text while `read` runs.
-pub(crate) fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let before = console::mode(stdin())?;
     console::set_mode(stdin(), before & !ENABLE_ECHO_INPUT)?;
     let result = read();
@@ -74,6 +74,6 @@ pub(crate) fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Resul
 }
 
 /// Quotes a word for PowerShell.
-pub(crate) fn quote(word: &str) -> String {
+pub fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', "''"))
 }

@@ -24,7 +24,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
 }
 
 /// Reads an open file or a pipe as [`read_text`] does.
-pub(crate) fn read_from(source: impl Read) -> io::Result<String> {
+pub fn read_from(source: impl Read) -> io::Result<String> {
     let text = decode(&read_bytes(source)?)?;
     let mut plain = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
@@ -36,12 +36,12 @@ pub(crate) fn read_from(source: impl Read) -> io::Result<String> {
 }
 
 /// Reads at most [`TEXT_BYTES_MAX`] bytes.
-pub(crate) fn read_bytes(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+pub fn read_bytes(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     read_bytes_within(source, TEXT_BYTES_MAX)
 }
 
 /// Reads at most `bytes_max` bytes.
-pub(crate) fn read_bytes_within(source: impl Read, bytes_max: usize) -> io::Result<Zeroizing<Vec<u8>>> {
+pub fn read_bytes_within(source: impl Read, bytes_max: usize) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(BUFFER_BYTES));
     match source.take(bytes_max as u64 + 1).read_to_end(&mut bytes) {
         Ok(count) if count > bytes_max => {
@@ -61,7 +61,7 @@ pub(crate) fn directory_error() -> io::Error {
 }
 
 /// Decodes UTF-8 or UTF-16, drops the byte-order mark, and turns CRLF into LF.
-pub(crate) fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
+pub fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
     // The library knows UTF-16 by its byte-order mark. Without one, it would pass for UTF-8, and change a passphrase.
     let unmarked = match bytes {
         [1..0x80, 0, _, 0, ..] => UTF_16LE,

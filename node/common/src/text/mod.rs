@@ -6,9 +6,9 @@ mod files;
 mod parsing;
 
 #[cfg(not(target_family = "wasm"))]
-pub use files::{TEXT_BYTES_MAX, clean_path, read_text};
+pub(crate) use files::directory_error;
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use files::{decode, directory_error, read_bytes, read_bytes_within, read_from};
+pub use files::{TEXT_BYTES_MAX, clean_path, decode, read_bytes, read_bytes_within, read_from, read_text};
 #[cfg(not(target_family = "wasm"))]
 pub use parsing::{json_fault, offset_minutes, parse_toml, toml_advice};
 
@@ -18,7 +18,7 @@ use std::time::{Duration, UNIX_EPOCH};
 const DATE_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Returns whether a character is white space, or invisible and often copied by accident.
-pub(crate) const fn is_blank(character: char) -> bool {
+pub const fn is_blank(character: char) -> bool {
     character.is_whitespace() || matches!(character, '\u{feff}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}')
 }
 
@@ -39,7 +39,7 @@ pub fn printable(text: &str) -> String {
 
 /// Returns a user's text in quotation marks. `{:?}` also escapes invisible characters, but its tables of Unicode would add
 /// 3 kB to the module that browsers load.
-pub(crate) fn in_quotes(text: &str) -> String {
+pub fn in_quotes(text: &str) -> String {
     if cfg!(target_family = "wasm") { format!("\"{}\"", printable(text)) } else { format!("{text:?}") }
 }
 
@@ -64,13 +64,13 @@ pub fn clean_text(text: &str) -> &str {
 }
 
 /// Returns a duration in seconds, with one decimal. Floats would enlarge the WebAssembly module.
-pub(crate) fn seconds(duration: Duration) -> String {
+pub fn seconds(duration: Duration) -> String {
     let rounded = duration.saturating_add(Duration::from_millis(50));
     format!("{}.{}", rounded.as_secs(), rounded.subsec_millis() / 100)
 }
 
 /// Returns a time in RFC 3339.
-pub(crate) fn date(time_ms: u64) -> String {
+pub fn date(time_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(DATE_MS_MAX))).to_string()
 }
 

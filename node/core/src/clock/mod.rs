@@ -186,12 +186,12 @@ pub(crate) fn block_date_ms(state: &ChainState) -> Option<u64> {
 }
 
 /// Returns a date in words, given in milliseconds since 1970 UTC.
-pub(crate) fn date_text(date_ms: u64) -> String {
+pub fn date_text(date_ms: u64) -> String {
     httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(date_ms.min(DATE_MS_MAX)))
 }
 
 /// Returns a long duration in words, rounded.
-pub(crate) fn span_text(span_ms: u64) -> String {
+pub fn span_text(span_ms: u64) -> String {
     let seconds = span_ms.div_ceil(1_000);
     match seconds {
         0..=90 => format!("{seconds} s"),

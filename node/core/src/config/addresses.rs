@@ -4,7 +4,7 @@ use super::error::Fault;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use std::net::IpAddr;
-use timecoin_client::text::clean_text;
+use timecoin_common::text::clean_text;
 
 /// Characters that surround an address in a page, a script or a list in another syntax.
 const WRAPPERS: [char; 10] = ['"', '\'', '`', '“', '”', '‘', '’', '<', '>', ']'];
@@ -62,7 +62,7 @@ pub(super) fn bootstrap_address(text: &str) -> Result<Multiaddr, Fault> {
 }
 
 /// Parses a pasted list of bootstrap addresses.
-pub(crate) fn bootstrap_list(text: &str) -> Result<Vec<Multiaddr>, Fault> {
+pub fn bootstrap_list(text: &str) -> Result<Vec<Multiaddr>, Fault> {
     split_list(text).into_iter().map(bootstrap_address).collect()
 }
 

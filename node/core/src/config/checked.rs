@@ -29,7 +29,7 @@ pub struct NodeConfig {
     /// The limit on old blocks, or `None` if all stay.
     pub retention: Option<Retention>,
     /// The validator's name and contact, if it has any.
-    pub(crate) profile: Option<Profile>,
+    pub profile: Option<Profile>,
     /// Addresses to listen on.
     pub listen: Vec<Multiaddr>,
     /// Peers to join through.

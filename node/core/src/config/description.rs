@@ -4,8 +4,8 @@ use super::addresses::fetched_address;
 use super::genesis::GenesisFile;
 use crate::bounds::DESCRIPTION_BYTES_MAX;
 use libp2p::Multiaddr;
-use timecoin_client::text::{clean_text, quoted};
-use timecoin_client::wallet::read_page_url;
+use timecoin_common::request::read_page_url;
+use timecoin_common::text::{clean_text, quoted};
 use timecoin_protocol::codec::{decode_file, encode};
 use timecoin_protocol::genesis::Genesis;
 
@@ -31,12 +31,12 @@ impl GenesisFile {
     }
 
     /// Decodes a stranger's description, without the addresses and URLs that are unsafe to show.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (genesis, texts): Encoded =
             decode_file(bytes, DESCRIPTION_BYTES_MAX).map_err(|_| "its description is malformed")?;
         // The hash covers the name, so it cannot be cleaned of what steers a terminal, or hides and reorders text.
         let is_invisible = |letter| matches!(letter, '\u{200b}' | '\u{feff}' | '\u{2060}'..='\u{206f}');
-        let steers = |letter| timecoin_client::text::is_steering(letter) || is_invisible(letter);
+        let steers = |letter| timecoin_common::text::is_steering(letter) || is_invisible(letter);
         if genesis.name.len() > TEXT_BYTES_MAX || genesis.name.contains(steers) {
             return Err("the name of its network is too long, or has unusual characters".to_owned());
         }
@@ -49,7 +49,7 @@ impl GenesisFile {
     }
 
     /// Adds bootstrap peers, except those that are listed already.
-    pub(crate) fn add_peers(&mut self, addresses: impl IntoIterator<Item = Multiaddr>) {
+    pub fn add_peers(&mut self, addresses: impl IntoIterator<Item = Multiaddr>) {
         for address in addresses {
             if !self.bootstrap.contains(&address) {
                 self.bootstrap.push(address);
@@ -58,7 +58,7 @@ impl GenesisFile {
     }
 
     /// Returns the command that creates a node of this network.
-    pub(crate) fn join_command(&self) -> String {
+    pub fn join_command(&self) -> String {
         let peers: Vec<String> = self.bootstrap.iter().take(COMMAND_PEERS_MAX).map(ToString::to_string).collect();
         let peers = if peers.is_empty() { "MULTIADDR".to_owned() } else { quoted(&peers.join(",")) };
         format!("timed init --dir my-node --bootstrap {peers} --genesis-hash {}", self.genesis.hash())
@@ -66,7 +66,7 @@ impl GenesisFile {
 }
 
 /// Parses the URL of a faucet. It goes into commands and pages, so few characters are allowed.
-pub(crate) fn faucet_url(text: &str) -> Result<String, String> {
+pub fn faucet_url(text: &str) -> Result<String, String> {
     let url = clean_text(text);
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:/%".contains(&byte);

@@ -8,8 +8,8 @@ use super::parse::checkpoint;
 use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
-use timecoin_client::text::{json_fault, parse_toml, read_text};
-use timecoin_client::wallet::read_page_url;
+use timecoin_common::request::read_page_url;
+use timecoin_common::text::{json_fault, parse_toml, read_text};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::{Genesis, Params};
 use timecoin_protocol::transaction::Output;
@@ -70,7 +70,8 @@ impl GenesisFile {
         parsed.map_err(|message| ConfigError::GenesisMalformed { path: path.to_owned(), message })
     }
 
-    pub(crate) fn from_toml(text: &str) -> Result<Self, String> {
+    /// Parses a genesis file in TOML.
+    pub fn from_toml(text: &str) -> Result<Self, String> {
         Self::from_fields(parse_toml(text)?)
     }
 
@@ -108,7 +109,7 @@ impl GenesisFile {
 }
 
 /// Returns whether a genesis file of this name is read as JSON.
-pub(crate) fn is_json(path: &Path) -> bool {
+pub fn is_json(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
 }
 

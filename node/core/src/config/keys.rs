@@ -57,7 +57,7 @@ impl Key {
 
 /// Prefix of configuration variables in the environment. Unknown variables with this prefix are
 /// errors.
-pub const ENVIRONMENT_PREFIX: &str = "TIMED_";
+pub(crate) const ENVIRONMENT_PREFIX: &str = "TIMED_";
 
 /// Returns the key of this name.
 #[must_use]
@@ -74,7 +74,7 @@ const SIMILARITY_MIN: f64 = 0.75;
 /// Returns the key that `name` was probably meant to be: a near spelling, or the same key in
 /// another section.
 #[must_use]
-pub fn nearest(name: &str) -> Option<&'static str> {
+pub(crate) fn nearest(name: &str) -> Option<&'static str> {
     let last = name.rsplit('.').next().unwrap_or(name);
     let moved = KEYS.iter().filter(|key| key.name.rsplit('.').next() == Some(last)).map(|key| key.name);
     let mut moved = moved.collect::<Vec<_>>();
@@ -90,7 +90,7 @@ pub fn nearest(name: &str) -> Option<&'static str> {
 /// The comparison takes time quadratic in the length of `name`, which may be untrusted, so nothing
 /// is suggested for long names.
 #[must_use]
-pub fn nearest_of<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn nearest_of<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     if name.len() > MISSPELLED_BYTES_MAX {
         return None;
     }

@@ -4,7 +4,7 @@
 use super::error::{ConfigError, Origin, Problem};
 use super::keys::{ENVIRONMENT_PREFIX, Key, Kind, find, nearest};
 use std::path::Path;
-use timecoin_client::text::{clean_text, toml_advice};
+use timecoin_common::text::{clean_text, toml_advice};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -130,7 +130,7 @@ fn line_of(text: &str, offset: usize) -> usize {
 }
 
 /// The variable that names the configuration file, and so is no setting.
-pub(crate) const CONFIG_VARIABLE: &str = "TIMED_CONFIG";
+pub const CONFIG_VARIABLE: &str = "TIMED_CONFIG";
 
 /// Reads the variables that begin with `TIMED_` and ignores all others.
 pub(super) fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Layer {

@@ -8,7 +8,7 @@ use super::{DEFAULT_FILE, KEYS};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::read_text;
+use timecoin_common::text::read_text;
 
 /// Largest configuration file, in bytes. A thousand watched validators fit. Parsing can take 800 times as much.
 const FILE_BYTES_MAX: usize = 256 << 10;
@@ -26,7 +26,7 @@ pub struct Sources {
 
 impl Sources {
     /// Returns whether the last source that sets `key` sets it to `text`. Ignores all problems.
-    pub(crate) fn sets(&self, key: &str, text: &str) -> bool {
+    pub fn sets(&self, key: &str, text: &str) -> bool {
         let file = self.file.as_deref().and_then(|path| read_file(path).ok()).unwrap_or_default();
         let layers = [file, layers::environment(self.environment.iter().cloned()), layers::flags(&self.flags)];
         let last = layers.into_iter().flat_map(|layer| layer.entries).rfind(|entry| entry.key.name == key);
@@ -44,7 +44,8 @@ pub fn process_environment() -> Vec<(String, String)> {
 /// The effective configuration, with the source of each value.
 #[derive(Clone, Debug)]
 pub struct Effective {
-    pub(crate) settings: Settings,
+    /// The values, which are not checked yet.
+    pub settings: Settings,
     /// The configuration file, if there is one.
     pub(crate) file: Option<PathBuf>,
     entries: BTreeMap<&'static str, Entry>,

@@ -41,7 +41,7 @@ pub(crate) enum LogFilterError {
 }
 
 /// Registers the logger of this process, which has started with `filter`.
-pub(crate) fn register(filter: &str, reload: Reload) {
+pub fn register(filter: &str, reload: Reload) {
     *lock(&LOGGER) = Some(Logger { filter: filter.to_owned(), reload });
 }
 

@@ -2,10 +2,10 @@
 
 use super::error::ConfigError;
 use super::genesis::GenesisFile;
-use timecoin_client::networks::PUBLIC_NETWORKS;
+use timecoin_common::networks::PUBLIC_NETWORKS;
 
 /// Returns the genesis file of a public network.
-pub(crate) fn public_network(name: &str) -> Result<GenesisFile, ConfigError> {
+pub fn public_network(name: &str) -> Result<GenesisFile, ConfigError> {
     find(PUBLIC_NETWORKS, name)
 }
 
@@ -24,7 +24,7 @@ mod tests {
     use std::path::Path;
 
     /// A test network's genesis file, as written by `timed genesis build`.
-    const RIVERSIDE: &str = include_str!("../../tests/data/riverside.toml");
+    const RIVERSIDE: &str = include_str!("../../../tests/data/riverside.toml");
 
     #[test]
     fn a_network_is_found_by_its_name() {
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn every_definition_of_the_repository_is_complete_and_compiled_in() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../config/networks");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/networks");
         let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
         let definitions = files.filter(|path| path.extension().is_some_and(|extension| extension == "toml"));
         assert_eq!(definitions.count(), PUBLIC_NETWORKS.len(), "each file needs its line in PUBLIC_NETWORKS");

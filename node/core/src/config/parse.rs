@@ -14,7 +14,7 @@ use libp2p::Multiaddr;
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use timecoin_client::text::clean_text;
+use timecoin_common::text::clean_text;
 use timecoin_protocol::engine::Tuning;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::trust::Checkpoint;

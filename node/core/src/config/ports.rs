@@ -65,7 +65,7 @@ pub(super) fn overlaps(config: &NodeConfig) -> Vec<(&'static str, Fault)> {
 
 /// Returns the IPv6 addresses to listen on as well, if the machine has IPv6. There are some only if
 /// `network.listen` has its default form: TCP and QUIC on one port of 0.0.0.0, and nothing else.
-pub(crate) fn implied_ipv6(config: &NodeConfig) -> Vec<Multiaddr> {
+pub fn implied_ipv6(config: &NodeConfig) -> Vec<Multiaddr> {
     let Some(first) = config.listen.first().and_then(Listener::for_peers) else { return Vec::new() };
     let port = first.address.port();
     let both = |any: Multiaddr| {

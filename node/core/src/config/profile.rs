@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use timecoin_client::text::{clean_text, is_steering};
+use timecoin_common::text::{clean_text, is_steering};
 
 /// Maximum length of a name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
@@ -16,24 +16,26 @@ pub(super) const CONTACT_FORMAT: &str = "one line of at most 128 bytes, without 
 
 /// A name and a contact, either of which may be empty. Anyone can claim any, so show it only beside the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Profile {
-    pub(crate) name: String,
-    pub(crate) contact: String,
+pub struct Profile {
+    /// The validator's name, as its operator has chosen it.
+    pub name: String,
+    /// A way to reach that operator.
+    pub contact: String,
 }
 
 impl Profile {
     /// Returns the profile unless it is empty or invalid. Every profile from a peer or a file passes here.
-    pub(crate) fn checked(self) -> Option<Self> {
+    pub fn checked(self) -> Option<Self> {
         (self != Self::default() && is_name(&self.name) && is_contact(&self.contact)).then_some(self)
     }
 
     /// Parses a name that an operator has typed.
-    pub(crate) fn name_of(text: &str) -> Result<String, String> {
+    pub fn name_of(text: &str) -> Result<String, String> {
         Some(clean_text(text).to_owned()).filter(|it| is_name(it)).ok_or_else(|| format!("it must be {NAME_FORMAT}"))
     }
 
     /// Parses a contact that an operator has typed.
-    pub(crate) fn contact_of(text: &str) -> Result<String, String> {
+    pub fn contact_of(text: &str) -> Result<String, String> {
         let contact = Some(clean_text(text).to_owned()).filter(|it| is_contact(it));
         contact.ok_or_else(|| format!("it must be {CONTACT_FORMAT}"))
     }

@@ -1,9 +1,9 @@
 //! The blocks that a pruning node keeps: by age, or by size (`SPEC.md` D-24).
 
-use timecoin_client::text::clean_text;
+use timecoin_common::text::clean_text;
 
 /// The description of a size, for messages.
-pub(crate) const SIZE_FORMAT: &str = "a size with a unit, such as 500MB, 5GB or 1.5TB";
+pub const SIZE_FORMAT: &str = "a size with a unit, such as 500MB, 5GB or 1.5TB";
 
 /// The limit on the blocks of a pruning node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Retention {
 ///
 /// A bare number is refused, since other programs read it as bytes or as megabytes. So is a comma, which may separate
 /// thousands or decimals.
-pub(crate) fn size_bytes(text: &str) -> Option<u64> {
+pub fn size_bytes(text: &str) -> Option<u64> {
     let text = clean_text(text).to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit() && letter != '.')?);
     let unit = unit.trim_start();

@@ -15,13 +15,13 @@ macro_rules! settings {
     ($($section:ident: $Section:ident { $($key:ident: $kind:ident $(($min:expr, $max:expr))?,)* })*) => {
         /// The value of each key, by section.
         #[derive(Clone, Debug, Default)]
-        pub(crate) struct Settings {
+        pub struct Settings {
             $(pub $section: $Section,)*
         }
 
         $(
             #[derive(Clone, Debug, Default)]
-            pub(crate) struct $Section {
+            pub struct $Section {
                 $(pub $key: $kind,)*
             }
         )*

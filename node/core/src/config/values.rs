@@ -3,7 +3,7 @@
 use super::error::Fault;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::clean_path;
+use timecoin_common::text::clean_path;
 use timecoin_protocol::keys::PublicKey;
 
 /// Maximum length of the name of a watched validator, in characters.
@@ -55,7 +55,7 @@ pub(super) fn watched_validator(text: &str) -> Result<WatchedValidator, Fault> {
 }
 
 /// Parses a name or IP address into the form that it has in a `Host` header, without a port.
-pub(crate) fn host_name(text: &str) -> Result<String, Fault> {
+pub fn host_name(text: &str) -> Result<String, Fault> {
     if let Ok(ip) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
         return Ok(format!("[{ip}]"));
     }
@@ -65,7 +65,7 @@ pub(crate) fn host_name(text: &str) -> Result<String, Fault> {
 }
 
 /// Parses an origin into the form that browsers send: scheme, host, and any non-default port.
-pub(crate) fn web_origin(text: &str) -> Result<String, Fault> {
+pub fn web_origin(text: &str) -> Result<String, Fault> {
     for (scheme, default_port) in [("https://", ":443"), ("http://", ":80")] {
         let Some(host) = text.strip_prefix(scheme) else { continue };
         if !host.is_empty() && !host.contains(['/', '*', '?', '#', '@', ' ']) && host == host.to_lowercase() {

@@ -5,11 +5,11 @@
 //! payments. It stays until the next clean stop, in case this run ends in a crash.
 
 use super::consensus::{Consensus, TurnError};
-use crate::wallet::sync_directory;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
+use timecoin_common::platform::sync_directory;
 use timecoin_protocol::bounds::TRANSACTION_BYTES_MAX;
 use timecoin_protocol::codec::{decode, encode};
 use timecoin_protocol::hash::GenesisHash;

@@ -86,7 +86,6 @@ pub use view_writer::ViewWriter;
 
 use crate::bounds::DRIVER_INPUTS_MAX;
 use crate::clock::Clock;
-use crate::exit::Exit;
 use crate::platform::{BEHIND_CONSENSUS, lower_priority};
 use crate::store::{StoreFile, WatchedFiles, forget_rescued};
 use crate::sync::hold;
@@ -100,6 +99,7 @@ use inbox::Inbox;
 use publisher::Publisher;
 use stages::{Execution, PENDING_TURNS_MAX, Writer};
 use std::sync::{Arc, mpsc};
+use timecoin_common::exit::Exit;
 use timecoin_protocol::engine::{Fork, Input};
 use timecoin_protocol::hash::Txid;
 

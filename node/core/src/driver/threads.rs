@@ -4,7 +4,7 @@ use crate::verify::DriverInput;
 use crate::verify::lanes::Lanes;
 use std::panic::resume_unwind;
 use std::thread::{Builder, Scope, ScopedJoinHandle};
-use timecoin_client::threads::REMEDY;
+use timecoin_common::threads::REMEDY;
 
 /// Closes the driver's queue when dropped, which ends the driver.
 struct Closer<'a>(&'a Lanes<DriverInput>);

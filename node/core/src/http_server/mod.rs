@@ -4,7 +4,8 @@ mod hosts;
 mod proxies;
 
 pub(crate) use hosts::{Foreign, Hosts};
-pub(crate) use proxies::{FORWARDED_FOR, forwarded_for, is_proxy};
+pub use proxies::forwarded_for;
+pub(crate) use proxies::{FORWARDED_FOR, is_proxy};
 
 use crate::bounds::HTTP_LAST_ANSWER_MS_MAX;
 use crate::platform::{Visitor, open_files_max};

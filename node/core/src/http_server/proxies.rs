@@ -12,7 +12,7 @@ pub(crate) fn is_proxy(address: IpAddr, proxies: &[IpNet]) -> bool {
 }
 
 /// Returns the last address before the named proxies. A client can forge only earlier entries.
-pub(crate) fn forwarded_for(headers: &HeaderMap, peer: IpAddr, proxies: &[IpNet]) -> IpAddr {
+pub fn forwarded_for(headers: &HeaderMap, peer: IpAddr, proxies: &[IpNet]) -> IpAddr {
     let lists = headers.get_all(FORWARDED_FOR).iter().rev();
     let mut entries = lists.flat_map(|list| list.as_bytes().rsplit(|byte| *byte == b',')).map(parse_address);
     let mut address = peer;

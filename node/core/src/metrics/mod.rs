@@ -9,8 +9,8 @@ mod families;
 mod gauges;
 mod own;
 mod process;
-pub(crate) mod replay;
-pub(crate) mod watched;
+pub mod replay;
+pub mod watched;
 
 use crate::http_server;
 use crate::network::Counters;
@@ -45,7 +45,7 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const QUICK_START: Duration = Duration::from_secs(3);
 
 /// Number of lines of output that this process could not write.
-pub(crate) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
+pub static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Registers the metrics of the view, the swarm and the databases. Must be called within a tokio
 /// runtime, since it spawns a task that counts events until the view is dropped.
@@ -75,11 +75,11 @@ pub fn register(root: &mut Registry, view: &Arc<View>, network: Counters, databa
 }
 
 /// The header of each answer that tells which node gave it.
-pub(crate) const IDENTITY_HEADER: &str = "timecoin-node";
+pub const IDENTITY_HEADER: &str = "timecoin-node";
 
 /// Returns the two words of [`IDENTITY_HEADER`]. Either identifies a node: a flag may have named another key than the
 /// configuration, and a container sees the configuration under another path than its host.
-pub(crate) fn identity(peer: libp2p::PeerId, config_file: &Path) -> [String; 2] {
+pub fn identity(peer: libp2p::PeerId, config_file: &Path) -> [String; 2] {
     [peer.to_string(), blake3::hash(config_file.as_os_str().as_encoded_bytes()).to_string()]
 }
 

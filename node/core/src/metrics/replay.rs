@@ -13,13 +13,13 @@ const LIVE_BLOCK_AGE_MS_MAX: u64 = 5_000;
 
 /// Classifies the events of one subscription, in their order.
 #[derive(Debug, Default)]
-pub(crate) struct Replay {
+pub struct Replay {
     is_last_block_live: bool,
 }
 
 impl Replay {
     /// Returns whether an event is a replayed block, or a payment that such a block made final.
-    pub(crate) fn includes(&mut self, view: &View, event: &ViewEvent) -> bool {
+    pub fn includes(&mut self, view: &View, event: &ViewEvent) -> bool {
         match event {
             ViewEvent::Block(_, delta) => {
                 self.is_last_block_live = is_at_tip(view, &delta.state) || is_recent(view, &delta.state);

@@ -13,10 +13,10 @@ use timecoin_protocol::validator::Weight;
 const BLOCKS_MIN: u32 = 16;
 
 /// The state of a validator as the predicate of a sentence; an error if it is a problem.
-pub(crate) type Condition = Result<&'static str, &'static str>;
+pub type Condition = Result<&'static str, &'static str>;
 
 /// Returns the condition of each watched validator. Of several problems, the most serious counts.
-pub(crate) fn conditions(view: &View) -> Vec<(WatchedValidator, Condition)> {
+pub fn conditions(view: &View) -> Vec<(WatchedValidator, Condition)> {
     let watched = view.watched.load();
     let state = view.state.load_full();
     if watched.is_empty() {

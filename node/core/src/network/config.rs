@@ -110,7 +110,7 @@ impl NetworkConfig {
 #[derive(Clone, Debug, Default)]
 pub struct SwarmHandles {
     /// This node's addresses, refreshed every second.
-    pub(crate) local_addresses: Arc<ArcSwap<LocalAddresses>>,
+    pub local_addresses: Arc<ArcSwap<LocalAddresses>>,
     /// The progress of long answers (N-14).
     pub(crate) transfers: Arc<Transfers>,
     /// The gossip that has arrived through the mesh.
@@ -118,7 +118,7 @@ pub struct SwarmHandles {
     /// The peers whose votes were dropped.
     pub(crate) dropped_votes: super::gossip::DroppedVotes,
     /// The operator's orders for the swarm: add, drop and ban peers.
-    pub(crate) peer_control: PeerControl,
+    pub peer_control: PeerControl,
     pub(crate) position: Arc<ArcSwap<super::Position>>,
     pub(crate) reception: Arc<super::peers::Reception>,
     /// The peers that have worked, for the next start (N-18).

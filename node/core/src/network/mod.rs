@@ -74,24 +74,25 @@ mod requests;
 mod task;
 mod transport;
 
-pub(crate) use address_book::{
-    KnownPeer, LocalAddresses, Reach, is_circuit, is_loopback, split_circuit, split_peer, why_undialable,
-};
+pub(crate) use address_book::{KnownPeer, Reach, is_circuit, split_circuit, why_undialable};
+pub use address_book::{LocalAddresses, is_loopback, split_peer};
 pub use api::*;
 pub use behaviour::{Behaviour, Notice};
 pub(crate) use bucket::Bucket;
 pub(crate) use config::SwarmHandles;
 pub use config::{NetworkConfig, NetworkError};
 pub use counters::Counters;
-pub(crate) use description::{FetchError, Outcome, fetch_descriptions};
+pub use description::{FetchError, Outcome, fetch_descriptions};
+pub(crate) use gossip::Bundle;
 pub(crate) use gossip::lone_batch;
-pub use gossip::{Bundle, RelayNeeds, ShortIds};
 pub(crate) use gossip::{GossipBytes, STORED_ANNOUNCEMENT};
+pub use gossip::{RelayNeeds, ShortIds};
 pub use names::network_name;
 pub(crate) use peers::PeerProfiles;
-pub use peers::PeerRules;
+pub(crate) use peers::PeerRules;
 pub(crate) use peers::{Listing, PeerControl, PeerError, Position, Sources, full_text};
-pub use permit::{Load, Permit};
+pub use permit::Load;
+pub(crate) use permit::Permit;
 pub(crate) use port::{Control, Port};
 pub(crate) use requests::Transfers;
 pub use task::{Network, listen};

@@ -6,12 +6,6 @@ use libp2p::{PeerId, StreamProtocol};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::{PROTOCOL_VERSION, Topic};
 
-/// Names that every node lists in identify, since 0.7.0 looks for them (N-37, N-42, N-43).
-pub(super) const FEATURES: [StreamProtocol; 3] = [
-    StreamProtocol::new("/timecoin/short-votes/1"),
-    StreamProtocol::new("/timecoin/direct-proposals/1"),
-    StreamProtocol::new("/timecoin/direct-payments/1"),
-];
 /// Name that a node lists in identify if it takes part in gossip, and so reads notes and tells its state (N-46).
 pub(super) const LINK_STATE: StreamProtocol = StreamProtocol::new("/timecoin/link-state/1");
 /// Protocol for the network's description. It lacks the genesis hash, which a newcomer does not know (N-44).

@@ -6,13 +6,13 @@ use super::{Node, StartError, start};
 use crate::config::{ConfigError, Effective, Fault, GenesisFile, NodeConfig, Problem, parse};
 use crate::rpc::Credentials;
 use crate::store::HistoryAt;
-use crate::wallet::{PrivateFileError, create_key, read_key, read_private};
 use libp2p::Multiaddr;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use timecoin_common::files::{PrivateFileError, create_key, read_key, read_private};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::SecretKey;
 use zeroize::Zeroizing;
@@ -33,25 +33,12 @@ pub enum NodeError {
 }
 
 /// All options of a node. One builder can start the node again after it has stopped.
-///
-/// ```no_run
-/// use timecoin_node::config::{Sources, load};
-/// use timecoin_node::node::{NodeBuilder, NodeError};
-///
-/// # async fn run() -> Result<(), NodeError> {
-/// let sources = Sources { file: Some("my-node/config.toml".into()), ..Sources::default() };
-/// let node = NodeBuilder::from_config(&load(&sources)?)?.start().await?;
-/// println!("listening on {:?}", node.addresses);
-/// # Ok(())
-/// # }
-/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct NodeBuilder {
     /// The settings. The files that they name have been read, so other names have no effect any more.
-    #[doc(hidden)]
     pub config: NodeConfig,
-    #[doc(hidden)]
+    /// The network.
     pub genesis: Arc<Genesis>,
     pub(super) node_key: Keypair,
     /// The validator key and the file of its vote history.
@@ -77,7 +64,7 @@ impl NodeBuilder {
     }
 
     /// Like [`from_config`](Self::from_config), but ignores `node.genesis` and joins `network`.
-    pub(crate) fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
+    pub fn from_config_on(effective: &Effective, network: GenesisFile) -> Result<Self, NodeError> {
         let mut config = parse(effective)?;
         config.bootstrap.extend(network.bootstrap.iter().cloned());
         config.checkpoints.extend(network.checkpoints);
@@ -108,7 +95,6 @@ impl NodeBuilder {
     }
 
     /// Returns a builder for a follower on a free port of this machine, without servers. It reads no file.
-    #[doc(hidden)]
     pub fn local(genesis: Arc<Genesis>, data_dir: PathBuf, node_key: Keypair) -> Self {
         let listen = vec![Multiaddr::from(Ipv4Addr::LOCALHOST).with(Protocol::Tcp(0))];
         Self {
@@ -126,7 +112,6 @@ impl NodeBuilder {
     }
 
     /// Lets the node vote with `key`, whose vote history is in `history_file`.
-    #[doc(hidden)]
     pub fn validator(self, key: SecretKey, history_file: PathBuf) -> Self {
         Self { validator: Some((key, history_file)), ..self }
     }
@@ -171,12 +156,12 @@ impl NodeBuilder {
     /// # Errors
     /// [`NodeError`]; whatever was started is stopped again.
     pub async fn start(&self) -> Result<Node, NodeError> {
-        Ok(Box::pin(start::start(self.clone(), Wiring::new(self), None)).await?)
+        Ok(start::start(self.clone(), Wiring::new(self), None).await?)
     }
 }
 
 /// Reads the file of `rpc.credentials_file`.
-pub(crate) fn read_credentials(effective: &Effective, file: &Path) -> Result<Credentials, ConfigError> {
+pub fn read_credentials(effective: &Effective, file: &Path) -> Result<Credentials, ConfigError> {
     Credentials::read(file).map_err(|error| {
         let key = "rpc.credentials_file";
         let why = Fault::Path { text: file.display().to_string(), why: error.to_string() };
@@ -186,7 +171,7 @@ pub(crate) fn read_credentials(effective: &Effective, file: &Path) -> Result<Cre
 
 /// Returns a warning if other users can read the passwords. Releases have accepted such a file, so it
 /// is not refused.
-pub(crate) fn credentials_warning(file: &Path) -> Option<String> {
+pub fn credentials_warning(file: &Path) -> Option<String> {
     // A pipe can be read only once.
     let error = file.is_file().then(|| read_private(file))?.err()?;
     Some(format!("rpc.credentials_file is accepted, but is not private: {error}"))
@@ -206,11 +191,11 @@ fn node_key(file: &Path) -> Result<Keypair, NodeError> {
 }
 
 /// Returns a new secret key.
-pub(crate) fn random_key() -> SecretKey {
+pub fn random_key() -> SecretKey {
     SecretKey::from_seed(&Zeroizing::new(rand::random::<[u8; 32]>()))
 }
 
 /// Returns the libp2p identity of a node key.
-pub(crate) fn keypair(key: &SecretKey) -> Result<Keypair, StartError> {
+pub fn keypair(key: &SecretKey) -> Result<Keypair, StartError> {
     Keypair::ed25519_from_bytes(key.seed()).map_err(|error| StartError::Network(error.to_string()))
 }

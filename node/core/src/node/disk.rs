@@ -203,8 +203,8 @@ fn look(written: &WrittenPath, free_bytes: Option<u64>) -> Result<DiskSpace, Sto
 mod tests {
     use super::*;
     use crate::bounds::{DISK_FREE_BYTES_MIN, DISK_FREE_BYTES_WARNED};
-    use crate::exit::Exit;
     use std::sync::atomic::AtomicU64;
+    use timecoin_common::exit::Exit;
 
     #[test]
     fn a_node_is_warned_before_it_stops() {

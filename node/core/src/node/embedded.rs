@@ -2,7 +2,6 @@
 
 use super::wiring::Wiring;
 use super::{Node, NodeBuilder, NodeError, StartError, start};
-use crate::exit::Exit;
 use crate::failure::Reason;
 use crate::network::{Behaviour, Command, Control, Port};
 use crate::view::{View, ViewEvent};
@@ -10,6 +9,7 @@ use futures::future::OptionFuture;
 use libp2p::{Multiaddr, PeerId};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use timecoin_common::exit::Exit;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{mpsc, watch};
@@ -45,14 +45,6 @@ pub struct NodeHandle {
 
 impl NodeBuilder {
     /// Starts a node for a swarm of the caller, and returns its behaviour and its handle.
-    ///
-    /// The swarm needs the node's [`keypair`](Self::keypair), and should have the behaviour's
-    /// [`transport`](Behaviour::transport) and [`swarm_config`](crate::network::swarm_config).
-    /// The behaviour makes it listen on `network.listen`. After fetching a snapshot, the node
-    /// restarts by itself, and closes all connections of the swarm once.
-    ///
-    /// # Errors
-    /// [`NodeError`]; whatever was started is stopped again.
     pub async fn embed(&self) -> Result<(Behaviour, NodeHandle), NodeError> {
         let wiring = Wiring::new(self);
         let (mut behaviour, port) = Behaviour::new(&wiring.config).map_err(StartError::from)?;
@@ -142,7 +134,7 @@ struct Supervisor {
 
 impl Supervisor {
     async fn start(&mut self) -> Result<Node, StartError> {
-        let node = Box::pin(start::start(self.builder.clone(), self.wiring.clone(), Some(self.port.clone()))).await?;
+        let node = start::start(self.builder.clone(), self.wiring.clone(), Some(self.port.clone())).await?;
         self.builder.listen_as(&node);
         self.views.send_replace(Arc::downgrade(&node.view));
         let _ = self.starts.send(Ok(node.view.subscribe()));

@@ -8,11 +8,11 @@ use crate::config::read_genesis;
 use crate::platform::anchored;
 use crate::store::SegmentListing;
 use crate::view::View;
-use crate::wallet::read_key;
 use std::fs::{Metadata, Permissions};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use timecoin_common::files::read_key;
 use tokio_util::sync::CancellationToken;
 
 /// The use of a file that the node does not keep writing.

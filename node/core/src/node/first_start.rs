@@ -35,7 +35,7 @@ pub(super) fn check(builder: &NodeBuilder, has_own_swarm: bool, now_ms: u64) -> 
 }
 
 /// Fails if a start would refuse the genesis or the vote history. Changes nothing, and works while the node runs.
-pub(crate) fn check_files(
+pub fn check_files(
     data_dir: &Path,
     history: Option<&HistoryAt>,
     genesis: &Genesis,

@@ -14,10 +14,10 @@ mod wiring;
 mod workers;
 
 pub use builder::{NodeBuilder, NodeError};
-pub(crate) use builder::{credentials_warning, keypair, random_key, read_credentials};
+pub use builder::{credentials_warning, keypair, random_key, read_credentials};
 pub use embedded::{NodeEvent, NodeHandle};
-pub(crate) use first_start::check_files;
-pub(crate) use workers::threads_at_start;
+pub use first_start::check_files;
+pub use workers::threads_at_start;
 
 use crate::driver::consensus::TurnError;
 use crate::failure::{Failure, Reason};
@@ -88,7 +88,7 @@ pub enum StartError {
         hours_max: u64,
     },
     /// A thread could not be spawned.
-    #[error("cannot start a thread: {0}; {remedy}", remedy = timecoin_client::threads::REMEDY)]
+    #[error("cannot start a thread: {0}; {remedy}", remedy = timecoin_common::threads::REMEDY)]
     Thread(std::io::Error),
     /// The network layer could not be set up.
     #[error("the network cannot be set up: {0}")]
@@ -134,7 +134,8 @@ pub struct Node {
     pub metrics: Option<SocketAddr>,
     /// Address of the block explorer.
     pub web: Option<SocketAddr>,
-    pub(crate) failure: Failure,
+    /// The first failure of any of its parts.
+    pub failure: Failure,
     stop_requests: CancellationToken,
     fetched: CancellationToken,
     running: Running,
@@ -166,7 +167,7 @@ impl Node {
     }
 
     /// Like [`stop`](Self::stop), and tells `report` what a slow stop waits for.
-    pub(crate) async fn stop_reporting(self, grace: Duration, report: impl Fn(&str)) -> bool {
+    pub async fn stop_reporting(self, grace: Duration, report: impl Fn(&str)) -> bool {
         self.running.end(self.view, grace, report).await
     }
 }

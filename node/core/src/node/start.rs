@@ -29,6 +29,7 @@ use crate::verify::cache::CheckedSignatures;
 use crate::verify::seen::SeenVotes;
 use crate::verify::{self, VerifierOutputs, Verifiers};
 use crate::view::{Call, View};
+use futures::future::BoxFuture;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use prometheus_client::registry::Registry;
@@ -68,7 +69,19 @@ enum Host {
 
 /// Starts a node, with a swarm of its own unless `port` leads to a behaviour that has `wiring`. If a
 /// part does not start, dropping `Running` ends those that did.
-pub(super) async fn start(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
+///
+/// The future is boxed here. The body of an `async fn` is compiled where it is awaited, so each program and each test
+/// would otherwise compile the node's tasks again.
+#[inline(never)]
+pub(super) fn start(
+    builder: NodeBuilder,
+    wiring: Wiring,
+    port: Option<Port>,
+) -> BoxFuture<'static, Result<Node, StartError>> {
+    Box::pin(assemble(builder, wiring, port))
+}
+
+async fn assemble(builder: NodeBuilder, wiring: Wiring, port: Option<Port>) -> Result<Node, StartError> {
     blocking(self_test::run).await.map_err(StartError::SelfTest)?;
     let clock = Clock::start();
     let has_own_swarm = port.is_none();

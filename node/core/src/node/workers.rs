@@ -20,7 +20,7 @@ fn threads(max: usize) -> usize {
 }
 
 /// Returns the number of threads that a node with all servers starts, without those for blocking calls.
-pub(crate) fn threads_at_start() -> usize {
+pub fn threads_at_start() -> usize {
     // The driver, its three stages, the ledger's checkpoints, and a probe of the disk.
     const FIXED: usize = 6;
     let verifiers = crate::verify::general_threads() + 1;

@@ -14,9 +14,11 @@ pub(crate) use disk_space::DiskSpace;
 pub use disk_space::free_bytes;
 pub use signals::StopSignals;
 pub(crate) use system::{
-    boot_id, create_link, create_private_file, disable_huge_pages, file_id, is_same_disk, lacks_shell, logs_to_journal,
-    make_public, notify_service, open_files_max, ownership, present_name, processor_waits, reuse_address,
+    boot_id, create_private_file, file_id, open_files_max, present_name, processor_waits, reuse_address,
     thread_cpu_time,
+};
+pub use system::{
+    create_link, disable_huge_pages, is_same_disk, lacks_shell, logs_to_journal, make_public, notify_service, ownership,
 };
 
 use std::fmt;
@@ -24,15 +26,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Niceness of the threads that serve clients, execute blocks or write checkpoints.
-pub const BEHIND_CONSENSUS: i32 = 5;
+pub(crate) const BEHIND_CONSENSUS: i32 = 5;
 /// Niceness of threads that should run only when the CPU is otherwise idle.
 pub const BEHIND_EVERYBODY: i32 = 19;
 
 /// A message to the service manager.
 #[derive(Clone, Copy, Debug)]
-#[cfg_attr(windows, expect(dead_code, reason = "Windows has no systemd"))]
-pub(crate) enum ServiceState<'a> {
+pub enum ServiceState<'a> {
+    /// The node serves its ports.
     Ready,
+    /// The stop has begun.
     Stopping,
     /// A line for people.
     Status(&'a str),
@@ -58,9 +61,11 @@ impl ProcessorWaits {
 
 /// A Unix user.
 #[derive(Clone, Debug)]
-pub(crate) struct User {
-    pub(crate) uid: u32,
-    pub(crate) name: Option<String>,
+pub struct User {
+    /// The numeric id.
+    pub uid: u32,
+    /// The login name, if the system has one for the id.
+    pub name: Option<String>,
 }
 
 impl fmt::Display for User {
@@ -74,19 +79,22 @@ impl fmt::Display for User {
 
 /// The owner and permissions of a file, and the user of this process.
 #[derive(Clone, Debug)]
-pub(crate) struct Ownership {
-    pub(crate) owner: User,
-    pub(crate) mode: u32,
-    pub(crate) process: User,
+pub struct Ownership {
+    /// The owner of the file.
+    pub owner: User,
+    /// Its permission bits.
+    pub mode: u32,
+    /// The effective user of this process.
+    pub process: User,
 }
 
 /// Returns `path` with `suffix` appended to its name. `Path::with_extension` would replace an extension.
-pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     [path.as_os_str(), suffix.as_ref()].into_iter().collect::<std::ffi::OsString>().into()
 }
 
 /// Returns `path` as an absolute one without `..`, which would break with the directory that it leaves. Later links stay.
-pub(crate) fn anchored(path: &Path) -> PathBuf {
+pub fn anchored(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let resolve =
         |start: &Path| Some(start.canonicalize().ok()?.iter().chain(path.strip_prefix(start).ok()?).collect());
@@ -95,7 +103,7 @@ pub(crate) fn anchored(path: &Path) -> PathBuf {
 
 /// Returns the name to which `path` is a link, or `path`. That name need not exist. Renaming onto a link would
 /// replace the link.
-pub(crate) fn link_target(path: &Path) -> PathBuf {
+pub fn link_target(path: &Path) -> PathBuf {
     /// The limit of Linux, which ends a loop.
     const LINKS_MAX: usize = 40;
     let next = |link: &PathBuf| Some(anchored(&link.parent()?.join(link.read_link().ok()?)));

@@ -49,13 +49,13 @@ impl StopSignals {
 
     /// Like [`listen`](Self::listen), and makes SIGUSR1 and SIGUSR2 harmless. Log rotation often sends them, and
     /// by default they kill a process.
-    pub(crate) fn for_server() -> io::Result<Self> {
+    pub fn for_server() -> io::Result<Self> {
         super::system::ignore_user_signals()?;
         Self::listen()
     }
 
     /// Treats the end of standard input as a request, too.
-    pub(crate) fn watch_stdin(&self) -> io::Result<()> {
+    pub fn watch_stdin(&self) -> io::Result<()> {
         let requests = Arc::clone(&self.0);
         let watch = move || {
             let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
@@ -71,7 +71,7 @@ impl StopSignals {
     }
 
     /// Returns the cause of the first request, such as "SIGTERM".
-    pub(crate) fn cause(&self) -> Option<&'static str> {
+    pub fn cause(&self) -> Option<&'static str> {
         self.0.first.get().copied()
     }
 }

@@ -23,17 +23,17 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
 }
 
 /// Creates a symbolic link to an existing file or directory.
-pub(crate) fn create_link(target: &Path, link: &Path) -> io::Result<()> {
+pub fn create_link(target: &Path, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, link)
 }
 
 /// Lets every user read a file.
-pub(crate) fn make_public(path: &Path) -> io::Result<()> {
+pub fn make_public(path: &Path) -> io::Result<()> {
     std::fs::set_permissions(path, Permissions::from_mode(0o644))
 }
 
 /// Returns the owner and permissions of a file.
-pub(crate) fn ownership(file: &Metadata) -> Option<Ownership> {
+pub fn ownership(file: &Metadata) -> Option<Ownership> {
     Some(Ownership { owner: user(file.uid()), mode: file.mode() & 0o777, process: user(geteuid().as_raw()) })
 }
 
@@ -44,7 +44,7 @@ fn user(uid: u32) -> User {
 }
 
 /// Returns whether two existing paths are on the same file system.
-pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
+pub fn is_same_disk(a: &Path, b: &Path) -> bool {
     let device = |path: &Path| path.metadata().ok().map(|file| file.dev());
     device(a) == device(b)
 }
@@ -83,14 +83,14 @@ pub(super) fn lower_thread_priority(niceness: i32) -> io::Result<()> {
 
 /// Turns off transparent huge pages, which double a node's memory. The allocator does not ask for
 /// them, but hosts set to `always` use them anyway.
-pub(crate) fn disable_huge_pages() {
+pub fn disable_huge_pages() {
     // An emulator or a sandbox may refuse, which costs only memory.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
 /// Tells systemd the state of this service, if it waits for it (`Type=notify`).
-pub(crate) fn notify_service(state: ServiceState<'_>) {
+pub fn notify_service(state: ServiceState<'_>) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else { return };
     let message = match state {
         ServiceState::Ready => "READY=1\n".to_owned(),
@@ -118,14 +118,14 @@ pub(crate) fn notify_service(state: ServiceState<'_>) {
 
 /// Returns whether standard error goes to systemd's journal. The variable alone does not tell, since a program whose
 /// output is redirected inherits it too.
-pub(crate) fn logs_to_journal() -> bool {
+pub fn logs_to_journal() -> bool {
     let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
     let stream = io::stderr().as_fd().try_clone_to_owned().and_then(|stream| File::from(stream).metadata());
     stream.is_ok_and(|stream| journal == format!("{}:{}", stream.dev(), stream.ino()))
 }
 
 /// Returns whether the system has no shell, as in the container image.
-pub(crate) fn lacks_shell() -> bool {
+pub fn lacks_shell() -> bool {
     !Path::new("/bin/sh").exists()
 }
 

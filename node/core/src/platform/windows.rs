@@ -16,17 +16,17 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
 }
 
 /// Creates a symbolic link to an existing file or directory.
-pub(crate) fn create_link(target: &Path, link: &Path) -> io::Result<()> {
+pub fn create_link(target: &Path, link: &Path) -> io::Result<()> {
     if target.is_dir() { symlink_dir(target, link) } else { symlink_file(target, link) }
 }
 
 /// Does nothing, since the directory decides who can read a file.
-pub(crate) fn make_public(_path: &Path) -> io::Result<()> {
+pub fn make_public(_path: &Path) -> io::Result<()> {
     Ok(())
 }
 
 /// Returns `None`, since files have no Unix owner.
-pub(crate) fn ownership(_file: &Metadata) -> Option<Ownership> {
+pub fn ownership(_file: &Metadata) -> Option<Ownership> {
     None
 }
 
@@ -36,7 +36,7 @@ pub(super) const fn next_descriptor() -> Option<usize> {
 }
 
 /// Returns whether two existing paths are on the same drive.
-pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
+pub fn is_same_disk(a: &Path, b: &Path) -> bool {
     let drive = |path: &Path| Some(path.canonicalize().ok()?.components().next()?.as_os_str().to_owned());
     drive(a) == drive(b)
 }
@@ -67,18 +67,18 @@ pub(super) fn lower_thread_priority(_niceness: i32) -> io::Result<()> {
 }
 
 /// Does nothing, since Windows uses large pages only on request.
-pub(crate) fn disable_huge_pages() {}
+pub fn disable_huge_pages() {}
 
 /// Does nothing, since `timed` is a console program.
-pub(crate) fn notify_service(_state: ServiceState<'_>) {}
+pub fn notify_service(_state: ServiceState<'_>) {}
 
 /// Returns `false`, since there is no systemd.
-pub(crate) const fn logs_to_journal() -> bool {
+pub const fn logs_to_journal() -> bool {
     false
 }
 
 /// Returns `false`, since the container image is for Linux.
-pub(crate) const fn lacks_shell() -> bool {
+pub const fn lacks_shell() -> bool {
     false
 }
 

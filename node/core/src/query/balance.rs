@@ -21,7 +21,7 @@ use timecoin_protocol::transaction::{Lock, Output, Utxo};
 ///
 /// # Errors
 /// Storage failed.
-pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<(Balance, bool), RpcError> {
+pub(crate) fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<(Balance, bool), RpcError> {
     let Pinned { state, pool, .. } = &*reader.pinned();
     let (sums, is_whole) = sum_largest(reader, owner, state, &PoolView::read(pool, owner), outputs_max)?;
     Ok((with_rewards(sums, reader, owner, state), is_whole))
@@ -31,7 +31,7 @@ pub fn balance_of(reader: &Reader, owner: &Owner, outputs_max: usize) -> Result<
 ///
 /// # Errors
 /// Storage failed.
-pub fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, RpcError> {
+pub(crate) fn sum_balances(reader: &Reader, owners: &[Owner]) -> Result<BalanceSum, RpcError> {
     let Pinned { state, chain, pool } = &*reader.pinned();
     let mut distinct = owners.to_vec();
     distinct.sort_unstable();

@@ -37,7 +37,7 @@ impl Unspent {
     }
 
     /// Returns whether a plain transfer may spend it in the block after `state` (L-8, L-9).
-    pub fn is_spendable(&self, reader: &Reader, state: &ChainState) -> bool {
+    pub(crate) fn is_spendable(&self, reader: &Reader, state: &ChainState) -> bool {
         match (self.output().lock, self) {
             (Lock::Address(_), _) => true,
             (Lock::Unbonding { .. }, Self::Committed(utxo)) => {
@@ -49,7 +49,7 @@ impl Unspent {
 }
 
 /// Returns the first `limit` unspent outputs after `after` that are wanted, largest first.
-pub fn unspent_of(
+pub(crate) fn unspent_of(
     reader: &Reader,
     owner: &Owner,
     mut after: Option<Rank>,
@@ -84,7 +84,7 @@ pub fn unspent_of(
 
 /// Returns the largest spendable outputs of the owners until they cover `amount` or fill a
 /// transaction, and their sum without what spending them burns (L-12).
-pub fn select_coins(
+pub(crate) fn select_coins(
     reader: &Reader,
     state: &ChainState,
     owners: &BTreeSet<Owner>,

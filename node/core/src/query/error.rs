@@ -18,27 +18,27 @@ const ID_USED_HINT: &str = "do not pay again without this id: `getids` names the
 /// Error codes, with Bitcoin's meanings where Bitcoin has them.
 pub mod code {
     /// Anything that has no code of its own.
-    pub const MISC: i32 = -1;
+    pub(crate) const MISC: i32 = -1;
     /// An address is invalid, or the requested item does not exist.
-    pub const NOT_FOUND: i32 = -5;
+    pub(crate) const NOT_FOUND: i32 = -5;
     /// A parameter of the right type is out of range or makes no sense.
-    pub const INVALID_PARAMETER: i32 = -8;
+    pub(crate) const INVALID_PARAMETER: i32 = -8;
     /// Bytes cannot be decoded.
-    pub const DESERIALIZATION: i32 = -22;
+    pub(crate) const DESERIALIZATION: i32 = -22;
     /// A transaction spends an unknown output.
     pub const VERIFY: i32 = -25;
     /// A transaction is refused by the rules or by the pool.
-    pub const VERIFY_REJECTED: i32 = -26;
+    pub(crate) const VERIFY_REJECTED: i32 = -26;
     /// A transaction is in a block already.
-    pub const ALREADY_IN_CHAIN: i32 = -27;
+    pub(crate) const ALREADY_IN_CHAIN: i32 = -27;
     /// The node is starting, catching up, or stopping.
-    pub const IN_WARMUP: i32 = -28;
+    pub(crate) const IN_WARMUP: i32 = -28;
     /// JSON-RPC: parameters of the wrong type, missing, or unknown.
-    pub const INVALID_PARAMS: i32 = -32602;
+    pub(crate) const INVALID_PARAMS: i32 = -32602;
     /// JSON-RPC: the node failed.
-    pub const INTERNAL: i32 = -32603;
+    pub(crate) const INTERNAL: i32 = -32603;
     /// JSON-RPC: no such method, or not allowed here.
-    pub const METHOD_NOT_FOUND: i32 = -32601;
+    pub(crate) const METHOD_NOT_FOUND: i32 = -32601;
     pub(crate) const INVALID_REQUEST: i32 = -32600;
     pub(crate) const PARSE: i32 = -32700;
     pub(crate) const RATE_LIMITED: i32 = -32005;
@@ -144,14 +144,14 @@ impl RpcError {
 
     /// Creates the error for an item that does not exist.
     #[must_use]
-    pub fn not_found(what: &str, hint: &str) -> Self {
+    pub(crate) fn not_found(what: &str, hint: &str) -> Self {
         let reason = format!("unknown-{what}");
         Self::new(code::NOT_FOUND, format!("no such {what} is known to this node"), reason, hint)
     }
 
     /// Creates the error for a well-typed parameter that is out of range.
     #[must_use]
-    pub fn out_of_range(name: &str, expected: &str) -> Self {
+    pub(crate) fn out_of_range(name: &str, expected: &str) -> Self {
         let message = format!("parameter `{name}` is out of range: expected {expected}");
         Self::new(code::INVALID_PARAMETER, message, "out-of-range", "see `help METHOD` (`time-cli rpc help METHOD`)")
             .with("parameter", name)
@@ -159,7 +159,7 @@ impl RpcError {
 
     /// Creates the error for a missing or mistyped parameter.
     #[must_use]
-    pub fn bad_parameter(name: &str, expected: &str, found: &str) -> Self {
+    pub(crate) fn bad_parameter(name: &str, expected: &str, found: &str) -> Self {
         let message = format!("parameter `{name}`: expected {expected}, found {found}");
         Self::new(code::INVALID_PARAMS, message, "bad-parameter", "see `help METHOD` (`time-cli rpc help METHOD`)")
             .with("parameter", name)
@@ -247,7 +247,7 @@ impl RpcError {
 
 /// Returns the reason slug of a refusal.
 #[must_use]
-pub fn submit_reason(error: &SubmitError) -> String {
+pub(crate) fn submit_reason(error: &SubmitError) -> String {
     let slug = match error {
         SubmitError::Refused(refusal) => match refusal {
             Refusal::Invalid(error) => return rule_slug(error),
@@ -268,7 +268,7 @@ pub fn submit_reason(error: &SubmitError) -> String {
 
 /// Returns the reason slug of a rejection. For a broken rule, this is the rule's name.
 #[must_use]
-pub fn reject_reason(reason: &RejectReason) -> String {
+pub(crate) fn reject_reason(reason: &RejectReason) -> String {
     match reason {
         RejectReason::Invalid(error) => rule_slug(error),
         other => reject_kind(other).to_owned(),
@@ -277,7 +277,7 @@ pub fn reject_reason(reason: &RejectReason) -> String {
 
 /// Returns the kind of a rejection as a metric label.
 #[must_use]
-pub const fn reject_kind(reason: &RejectReason) -> &'static str {
+pub(crate) const fn reject_kind(reason: &RejectReason) -> &'static str {
     match reason {
         RejectReason::Conflict(_) => "conflict",
         RejectReason::Ancestor(_) => "ancestor",
@@ -289,7 +289,7 @@ pub const fn reject_kind(reason: &RejectReason) -> &'static str {
 
 /// Returns the reason slug of an address error.
 #[must_use]
-pub const fn address_reason(error: &AddressError) -> &'static str {
+pub(crate) const fn address_reason(error: &AddressError) -> &'static str {
     match error {
         AddressError::Checksum => "address-checksum",
         AddressError::Prefix => "address-prefix",

@@ -18,8 +18,9 @@ mod text;
 mod validator_table;
 mod vote_fee;
 
-pub use error::{RpcError, code, reject_kind};
-pub use status::{fallback_name, path_name};
+pub use error::code;
+pub(crate) use error::{RpcError, reject_kind};
+pub(crate) use status::{fallback_name, path_name};
 
 pub(crate) use balance::{balance_of, sum_balances};
 pub(crate) use coins::{Unspent, select_coins, unspent_of};
@@ -31,8 +32,8 @@ pub(crate) use reader::Reader;
 pub(crate) use receipts::{Issued, Start, fullest_receipt, receipt, with_receipt, with_short_receipt};
 pub(crate) use rejection::trace_ancestor;
 pub(crate) use status::{current_finality, finality_of, is_terminal, status_name, status_of};
-pub(crate) use text::{duration, memo_text, percent};
-pub(crate) use validator_table::{
-    claims, coming_rules, coming_sentences, presence_sentences, row_of, rules_text, share_ppm, validator_table,
-};
+pub(crate) use text::memo_text;
+pub use text::{duration, percent};
+pub(crate) use validator_table::{claims, coming_rules, row_of, share_ppm, validator_table};
+pub use validator_table::{coming_sentences, presence_sentences, rules_text};
 pub(crate) use vote_fee::Shortfall;

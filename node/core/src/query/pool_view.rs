@@ -65,12 +65,12 @@ impl PoolView {
 
     /// Returns whether a final pool transaction spends this output.
     #[must_use]
-    pub fn spends_finally(&self, outpoint: &OutPoint) -> bool {
+    pub(crate) fn spends_finally(&self, outpoint: &OutPoint) -> bool {
         self.spent.get(outpoint).is_some_and(|is_final| *is_final)
     }
 
     /// Returns the owner's outputs of final transactions that no pool transaction spends.
-    pub fn final_outputs(&self) -> impl Iterator<Item = (OutPoint, Output)> + '_ {
+    pub(crate) fn final_outputs(&self) -> impl Iterator<Item = (OutPoint, Output)> + '_ {
         self.made
             .iter()
             .filter(|(outpoint, (_, is_final))| *is_final && !self.spends(outpoint))
@@ -148,13 +148,13 @@ const fn is_contested(entry: &PoolEntry) -> bool {
 
 /// Returns whether `owner` signed the transaction: each owner of an input does (L-6).
 #[must_use]
-pub fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
+pub(crate) fn is_spender(transaction: &Transaction, owner: &Owner) -> bool {
     transaction.body.signers.iter().any(|signer| Owner::from(signer) == *owner)
 }
 
 /// Returns the sum that a transaction pays to `owner`.
 #[must_use]
-pub fn paid_to(outputs: &[Output], owner: &Owner) -> Amount {
+pub(crate) fn paid_to(outputs: &[Output], owner: &Owner) -> Amount {
     let mine = outputs.iter().filter(|output| output.lock.owner() == owner).map(|output| output.amount);
     // Valid transactions never overflow, and the result is irrelevant for others.
     Amount::checked_sum(mine).unwrap_or_default()

@@ -205,7 +205,7 @@ impl Progress {
 
     /// Returns the time from its arrival at this node to its finality, in microseconds.
     #[must_use]
-    pub fn finality_micros(&self) -> Option<u64> {
+    pub(crate) fn finality_micros(&self) -> Option<u64> {
         let Outcome { admitted_at, final_at, .. } = &self.outcome;
         Some((*final_at)?.micros_since((*admitted_at)?))
     }

@@ -56,7 +56,7 @@ impl Reader {
     ///
     /// # Errors
     /// `read` failed or panicked, or the node is stopping.
-    pub async fn blocking<T: Send + 'static>(
+    pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
@@ -120,7 +120,7 @@ impl Reader {
 
     /// Returns a transaction's status from the pool or recent outcomes, without reading storage.
     #[must_use]
-    pub fn recent_outcome(&self, txid: &Txid) -> Option<Outcome> {
+    pub(crate) fn recent_outcome(&self, txid: &Txid) -> Option<Outcome> {
         self.view.payments().outcome(txid)
     }
 

@@ -55,7 +55,7 @@ pub async fn receipt(
 }
 
 /// Returns the receipt that needs the least knowledge of its reader, among those that fit.
-pub async fn fullest_receipt(reader: &Reader, txid: Txid) -> Result<Option<Issued>, RpcError> {
+pub(crate) async fn fullest_receipt(reader: &Reader, txid: Txid) -> Result<Option<Issued>, RpcError> {
     match receipt(reader, txid, true, Start::Usual).await? {
         Some(issued) if !issued.receipt.fits() => receipt(reader, txid, true, Start::Short).await,
         usual => Ok(usual),
@@ -63,7 +63,7 @@ pub async fn fullest_receipt(reader: &Reader, txid: Txid) -> Result<Option<Issue
 }
 
 /// Adds a payment's receipt to its status, if `is_wanted`.
-pub async fn with_receipt(
+pub(crate) async fn with_receipt(
     reader: &Reader,
     finality: Finality,
     is_wanted: bool,
@@ -75,7 +75,7 @@ pub async fn with_receipt(
 }
 
 /// Adds a payment's short receipt to its status.
-pub async fn with_short_receipt(reader: &Reader, finality: Finality) -> Result<FinalityWithReceipt, RpcError> {
+pub(crate) async fn with_short_receipt(reader: &Reader, finality: Finality) -> Result<FinalityWithReceipt, RpcError> {
     let issued =
         if finality.status.is_final { receipt(reader, finality.txid, false, Start::Short).await? } else { None };
     Ok(FinalityWithReceipt { finality, receipt: Some(issued.map(|issued| issued.receipt.text())) })

@@ -74,7 +74,7 @@ pub(super) fn status(reason: &RejectReason) -> api::Status {
 }
 
 /// Sets `never_final` in a status if its rejected ancestor has lost a conflict.
-pub fn trace_ancestor(view: &View, status: &mut api::Status) {
+pub(crate) fn trace_ancestor(view: &View, status: &mut api::Status) {
     if status.ancestor.flatten().is_some_and(|ancestor| has_lost(view, &ancestor)) {
         status.never_final = Some(true);
         status.hint = Some(LOST_ANCESTOR_HINT.to_owned());

@@ -21,7 +21,7 @@ pub(super) const fn unless_stalled(is_stalled: bool, hint: &'static str) -> &'st
 }
 
 /// Returns the API name of a status.
-pub const fn status_name(status: &Status) -> StatusName {
+pub(crate) const fn status_name(status: &Status) -> StatusName {
     match status {
         Status::Pending => StatusName::Pending,
         Status::Contested(_) => StatusName::Contested,
@@ -38,7 +38,7 @@ pub const fn is_terminal(status: &Status) -> bool {
 }
 
 /// Returns a status with its details.
-pub fn status_of(status: &Status) -> api::Status {
+pub(crate) fn status_of(status: &Status) -> api::Status {
     let plain = api::Status::new(status_name(status));
     match status {
         Status::Pending | Status::Prepared => plain,
@@ -62,7 +62,7 @@ fn with_path(status: api::Status, path: Option<Path>) -> api::Status {
 }
 
 /// Returns a transaction's status with its times.
-pub fn finality_of(txid: Txid, outcome: &Outcome) -> Finality {
+pub(crate) fn finality_of(txid: Txid, outcome: &Outcome) -> Finality {
     let micros = outcome.admitted_at.zip(outcome.final_at).map(|(admitted, at)| at.micros_since(admitted));
     let times = Times {
         admitted_ms: outcome.admitted_at.map(Time::millis),
@@ -80,7 +80,7 @@ pub(super) fn is_restarting(reader: &Reader, txid: &Txid, status: &Status) -> bo
 
 /// Like [`finality_of`], with the fate of a rejected ancestor, and the reason `restarting` or `fee`
 /// where one applies.
-pub fn current_finality(reader: &Reader, txid: Txid, outcome: &Outcome) -> Finality {
+pub(crate) fn current_finality(reader: &Reader, txid: Txid, outcome: &Outcome) -> Finality {
     let mut finality = finality_of(txid, outcome);
     let status = &mut finality.status;
     rejection::trace_ancestor(&reader.view, status);
@@ -100,7 +100,7 @@ pub fn current_finality(reader: &Reader, txid: Txid, outcome: &Outcome) -> Final
 
 /// Returns the API name of a finality path.
 #[must_use]
-pub const fn path_name(path: Path) -> &'static str {
+pub(crate) const fn path_name(path: Path) -> &'static str {
     match path {
         Path::Votes => "votes",
         Path::Block(_) => "block",
@@ -109,7 +109,7 @@ pub const fn path_name(path: Path) -> &'static str {
 
 /// Returns the API name of a fallback reason.
 #[must_use]
-pub const fn fallback_name(fallback: Fallback) -> &'static str {
+pub(crate) const fn fallback_name(fallback: Fallback) -> &'static str {
     match fallback {
         Fallback::Certified => "certified",
         Fallback::Contested => "contested",

@@ -111,7 +111,7 @@ fn newest_rules(view: &View, key: &PublicKey) -> Option<u32> {
 }
 
 /// Returns a validator's readiness for a column of a table.
-pub(crate) fn rules_text(row: &ValidatorRow) -> String {
+pub fn rules_text(row: &ValidatorRow) -> String {
     row.rule_set.map_or_else(|| "unknown".to_owned(), |set| format!("set {set}"))
 }
 
@@ -121,7 +121,7 @@ const fn is_visible(weight: Weight, total: Weight) -> bool {
 }
 
 /// Returns the online weight against the quorum, in sentences that each fit a terminal's line.
-pub(crate) fn presence_sentences(table: &ValidatorTable) -> Vec<String> {
+pub fn presence_sentences(table: &ValidatorTable) -> Vec<String> {
     let share = |weight: Weight| percent(weight.0, table.total_weight.0);
     let mut sentences =
         vec![format!("{} of the weight is online; payments need more than two thirds.", share(table.online_weight))];
@@ -133,7 +133,7 @@ pub(crate) fn presence_sentences(table: &ValidatorTable) -> Vec<String> {
 }
 
 /// Announces a later rule set, in sentences that each fit a terminal's line.
-pub(crate) fn coming_sentences(rules: &ComingRules, total: Weight) -> Vec<String> {
+pub fn coming_sentences(rules: &ComingRules, total: Weight) -> Vec<String> {
     let share = |weight: Weight| percent(weight.0, total.0);
     let is_ahead = rules.first_date_ms > date().millis();
     let when =

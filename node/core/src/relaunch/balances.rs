@@ -18,8 +18,10 @@ const COINS_MAX: usize = DESCRIPTION_BYTES_MAX / size_of::<Owner>();
 
 /// The bond of a declared validator.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bond {
+pub struct Bond {
+    /// The key that votes.
     pub validator: PublicKey,
+    /// The owner of the new bond.
     pub owner: Owner,
     /// The amount that the operators agreed on; `None` keeps the owner's old bonds for this key.
     pub amount: Option<Amount>,
@@ -37,7 +39,7 @@ pub(super) struct Tally {
 
 /// The money of each owner.
 #[derive(Debug)]
-pub(crate) struct Balances {
+pub struct Balances {
     /// The directory for temporary files.
     dir: PathBuf,
     network: NetworkKind,
@@ -52,7 +54,7 @@ pub(crate) struct Balances {
 
 /// The outputs of a new genesis.
 #[derive(Debug)]
-pub(crate) struct Allotment {
+pub struct Allotment {
     /// The bonds, then one coin for each owner in ascending order.
     pub outputs: Vec<Output>,
     pub dust: Dust,
@@ -60,9 +62,12 @@ pub(crate) struct Allotment {
 
 /// Balances that are too small for an output (G-3), or below the agreed minimum.
 #[derive(Debug)]
-pub(crate) struct Dust {
+pub struct Dust {
+    /// Each balance, in the order of the owners.
     pub balances: Sorted<(Owner, Amount), Owner>,
+    /// Number of the balances.
     pub owners: usize,
+    /// Sum of the balances.
     pub sum: Amount,
 }
 
@@ -114,7 +119,7 @@ impl Balances {
     ///
     /// A declaration bears no signature of its payout address. So without an agreed amount, only
     /// money that the owner had bonded for the same key is bonded again.
-    pub(crate) fn allot(&self, bonds: &[Bond], minimum: Amount) -> Result<Allotment, RelaunchError> {
+    pub fn allot(&self, bonds: &[Bond], minimum: Amount) -> Result<Allotment, RelaunchError> {
         let mut of_bonders: BTreeMap<Owner, u64> = bonds.iter().map(|bond| (bond.owner, 0)).collect();
         self.for_each(|owner, units| {
             of_bonders.entry(owner).and_modify(|total| *total = units);

@@ -1,9 +1,9 @@
 //! Errors of a relaunch, with advice for the operator.
 
 use crate::store::{LINKED_EPOCHS, StoreError};
-use crate::wallet::format_time;
 use std::path::PathBuf;
-use timecoin_client::text::quoted;
+use timecoin_common::amount::format_time;
+use timecoin_common::text::quoted;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;

@@ -17,7 +17,7 @@ use timecoin_protocol::validator::{Height, Round};
 
 /// A block above the last one that a quorum has prevoted. Lost validators may have decided it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct LockedBlock {
+pub struct LockedBlock {
     /// Round of the prevotes.
     pub round: Round,
     pub block: CompactBlock,
@@ -28,7 +28,7 @@ pub(crate) struct LockedBlock {
 /// A survivor's last block, and the payments above it with their votes. Its file also has the unspent outputs, which
 /// may be too many for memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Export {
+pub struct Export {
     /// The old network.
     pub genesis: Genesis,
     /// Headers in ascending order that lead to the last block, which comes last. Empty at genesis.
@@ -47,7 +47,7 @@ pub(crate) struct Export {
 
 impl Export {
     /// Collects the export of a chain and the records of its vote history. It names no validator.
-    pub(crate) fn collect<'a>(
+    pub fn collect<'a>(
         genesis: &Genesis,
         chain: &Remains,
         records: impl Iterator<Item = &'a Record> + Clone,
@@ -105,7 +105,7 @@ impl Export {
     }
 
     /// Returns the last block; genesis if there is none.
-    pub(crate) fn tip(&self) -> Checkpoint {
+    pub fn tip(&self) -> Checkpoint {
         let first =
             || Checkpoint { height: Height(0), hash: self.genesis.hash().as_block(), time_ms: self.genesis.time_ms };
         self.headers.last().map_or_else(first, |last| Checkpoint::of_header(&last.header))

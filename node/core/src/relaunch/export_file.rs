@@ -19,7 +19,7 @@ use timecoin_protocol::transaction::{OutPoint, TransactionBody, Utxo};
 use timecoin_protocol::trust::SignedHeader;
 
 /// First bytes of an export.
-pub(crate) const MAGIC: &[u8] = b"timecoin relaunch export 1\n";
+pub const MAGIC: &[u8] = b"timecoin relaunch export 1\n";
 /// BLAKE3 context of the digest, which keeps its signature from counting for anything else.
 const CONTEXT: &str = "timecoin 1 relaunch export";
 /// Length of the digest and the signature.
@@ -42,7 +42,7 @@ enum Piece {
 impl Export {
     /// Writes the file `path` up to its signature, which it returns. With a `key`, the export stands for that
     /// validator's weight.
-    pub(crate) fn write(
+    pub fn write(
         &self,
         mut outputs: impl Iterator<Item = Result<(OutPoint, Utxo), StoreError>>,
         key: Option<&SecretKey>,
@@ -80,7 +80,7 @@ impl Export {
 
     /// Reads the file `path` once, and checks its signature and its content. `keep` gets each output, which counts only
     /// if the result has no defect.
-    pub(crate) fn read(
+    pub fn read(
         file: impl Read,
         path: &Path,
         mut keep: impl FnMut((OutPoint, Utxo)) -> Result<(), StoreError>,

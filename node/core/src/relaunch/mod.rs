@@ -19,9 +19,9 @@ mod survivors;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use balances::{Bond, Dust};
-pub(crate) use carried::Carried;
-pub(crate) use error::RelaunchError;
-pub(crate) use export::Export;
-pub(crate) use export_file::MAGIC;
-pub(crate) use survivors::{Outcome, Survivors};
+pub use balances::{Bond, Dust};
+pub use carried::Carried;
+pub use error::RelaunchError;
+pub use export::Export;
+pub use export_file::MAGIC;
+pub use survivors::{Outcome, Survivors};

@@ -23,7 +23,7 @@ type Outputs = Sorted<(OutPoint, Output), OutPoint>;
 
 /// Exports that have each passed their own check, with their files.
 #[derive(Debug)]
-pub(crate) struct Survivors {
+pub struct Survivors {
     /// The directory for temporary files.
     dir: PathBuf,
     /// An export with the highest block.
@@ -34,7 +34,7 @@ pub(crate) struct Survivors {
 
 /// The share of the old validators that complete exports stand for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Coverage {
+pub struct Coverage {
     /// Whether the other validators are no quorum. Every quorum then has an exporter in it, so it
     /// made nothing final that the exports lack, and never will.
     pub is_enough: bool,
@@ -53,18 +53,21 @@ impl Coverage {
     }
 
     /// Returns the share in percent, rounded down to one decimal.
-    pub(crate) fn percent(self) -> String {
+    pub fn percent(self) -> String {
         format!("{}.{}", self.permille / 10, self.permille % 10)
     }
 }
 
 /// The last state of the old network.
 #[derive(Debug)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// The old network.
     pub genesis: Genesis,
+    /// The last block, and the payments above it.
     pub carried: Carried,
+    /// The money after those payments.
     pub balances: Balances,
+    /// The share of the old weight that has exported its state.
     pub coverage: Coverage,
     /// Fees of the carried payments, which no block pays out.
     pub fees: Amount,
@@ -76,12 +79,12 @@ pub(crate) struct Outcome {
 
 impl Survivors {
     /// Creates an empty collection that keeps large ledgers in `dir`.
-    pub(crate) fn new(dir: &Path) -> Self {
+    pub fn new(dir: &Path) -> Self {
         Self { dir: dir.to_owned(), last: None, others: Vec::new() }
     }
 
     /// Checks and adds the export in the file `path`.
-    pub(crate) fn add(&mut self, path: PathBuf, file: impl Read) -> Result<(), RelaunchError> {
+    pub fn add(&mut self, path: PathBuf, file: impl Read) -> Result<(), RelaunchError> {
         let _work = LongWork::begin(&format!("checking {}", path.display()));
         let mut outputs = Sorter::new(&self.dir, |(outpoint, _): &(OutPoint, Output)| *outpoint);
         let export = Export::read(file, &path, |(outpoint, utxo)| outputs.push((outpoint, utxo.output)))?
@@ -95,7 +98,7 @@ impl Survivors {
     }
 
     /// Returns the last ledger with all payments that may be final, given these receipts.
-    pub(crate) fn settle(self, receipts: &[(PathBuf, Receipt)]) -> Result<Outcome, RelaunchError> {
+    pub fn settle(self, receipts: &[(PathBuf, Receipt)]) -> Result<Outcome, RelaunchError> {
         let Self { dir, last, others } = self;
         let (path, last, ledger) = last.ok_or(RelaunchError::Missing("an export of `timed relaunch export`"))?;
         let tip = last.tip();

@@ -112,7 +112,7 @@ pub(super) const PUBLIC_CLIENT_PLACES_MAX: usize = 64;
 /// Maximum number of output lookups for a public history page. Later entries that need one have no `spent`.
 pub(super) const PUBLIC_LOOKUPS_MAX: usize = 2_000;
 /// Default number of points that a public client may spend per second.
-pub(crate) const PUBLIC_POINTS_PER_SECOND: u32 = 500;
+pub const PUBLIC_POINTS_PER_SECOND: u32 = 500;
 /// Time for which a public client can save up points, in milliseconds.
 pub(super) const PUBLIC_BURST_MS: u64 = 10_000;
 /// Maximum time that a public call waits for its points, in milliseconds. Beyond it, the call gets

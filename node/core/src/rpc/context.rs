@@ -107,7 +107,7 @@ impl Context {
     ///
     /// # Errors
     /// `read` failed or panicked, or the node is stopping.
-    pub async fn blocking<T: Send + 'static>(
+    pub(crate) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         read: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {

@@ -38,6 +38,7 @@ mod server;
 mod shape;
 pub mod table;
 
-pub use crate::query::{RpcError, code, fallback_name, path_name, reject_kind};
+pub use crate::query::code;
 pub use calls::Calls;
-pub use server::{COOKIE_USER, Credentials, RpcServer, serve, serve_public};
+pub(crate) use server::Credentials;
+pub use server::{RpcServer, WalletPages, serve, serve_public};

@@ -1,6 +1,7 @@
 //! The table of all RPC methods, with those that describe the table or concern the server itself.
 
-pub use super::method::{Access, Answer, Handler, Method, Param, optional, required};
+pub(crate) use super::method::Handler;
+pub use super::method::{Access, Answer, Method, optional, required};
 
 use super::context::Context;
 use super::method::Args;

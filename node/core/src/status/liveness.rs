@@ -12,7 +12,7 @@ const OVERDUE_MS: u64 = 30_000;
 
 /// The movement of the chain, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Liveness {
+pub enum Liveness {
     /// The network has just decided a block.
     Deciding,
     /// This node is receiving earlier blocks or a snapshot. The network may have halted since.

@@ -11,12 +11,12 @@
 //! | `sync_state` | Is this node in sync with the network? |
 //! | `health` | Is this node ready and current, by all of these? |
 
-pub(crate) mod health;
+pub mod health;
 pub(crate) mod key_elsewhere;
 pub(crate) mod liveness;
 pub mod quorum;
 pub mod signing;
 pub(crate) mod stake;
-pub(crate) mod sync_state;
+pub mod sync_state;
 pub(crate) mod upgrade;
-pub(crate) mod validators;
+pub mod validators;

@@ -134,7 +134,7 @@ pub(crate) fn is_alone(validators: &ValidatorSet, own: Option<PublicKey>) -> boo
 }
 
 /// Returns whether `own` is a quorum by itself.
-pub(crate) fn is_own_quorum(validators: &ValidatorSet, own: Option<PublicKey>) -> bool {
+pub fn is_own_quorum(validators: &ValidatorSet, own: Option<PublicKey>) -> bool {
     own.is_some_and(|key| validators.is_quorum(validators.weight_of(&key)))
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn name(watched: &[WatchedValidator], key: &PublicKey) -> String {
 }
 
 /// Returns the start of a key, and then the profile that its node claims.
-pub(crate) fn key_and_profile(key: &PublicKey, profile: Option<&Profile>) -> String {
+pub fn key_and_profile(key: &PublicKey, profile: Option<&Profile>) -> String {
     let start: String = key.to_string().chars().take(12).collect();
     match profile {
         Some(profile) => format!("{start} {profile}"),
@@ -161,26 +161,27 @@ pub(crate) fn key_and_profile(key: &PublicKey, profile: Option<&Profile>) -> Str
 }
 
 /// Joins the names of validators. Long lists are cut.
-pub(crate) fn list(mut names: Vec<String>) -> String {
+pub fn list(mut names: Vec<String>) -> String {
     let more = names.split_off(names.len().min(NAMES_MAX)).len();
     if more == 0 { names.join(", ") } else { format!("{} and {more} more", names.join(", ")) }
 }
 
 /// The names of validators in messages.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Names {
+pub struct Names {
     /// The operator's own names. They need no key beside them, and take the place of a claim.
     pub(crate) watched: Arc<Vec<WatchedValidator>>,
     pub(crate) claimed: Arc<BTreeMap<PublicKey, Profile>>,
 }
 
 impl Names {
-    pub(crate) fn of(view: &View) -> Self {
+    /// Returns the names that the operator has configured, and those that validators claim.
+    pub fn of(view: &View) -> Self {
         Self { watched: view.watched.load_full(), claimed: view.profiles.load_full() }
     }
 
     /// Names each of the keys.
-    pub(crate) fn list(&self, keys: &[PublicKey]) -> String {
+    pub fn list(&self, keys: &[PublicKey]) -> String {
         let one = |key: &PublicKey| match self.watched.iter().find(|validator| validator.key == *key) {
             Some(validator) => validator.name.clone(),
             None => key_and_profile(key, self.claimed.get(key)),
@@ -190,7 +191,7 @@ impl Names {
 }
 
 /// Returns when the network starts and who is there already, if its start time lies ahead.
-pub(crate) fn launch(view: &View, heard: &Heard) -> Option<String> {
+pub fn launch(view: &View, heard: &Heard) -> Option<String> {
     let state = view.state.load();
     if state.height.0 > 0 {
         return None;

@@ -9,7 +9,7 @@ use timecoin_protocol::engine::{Cause, Signing, Suspension};
 use timecoin_protocol::validator::{Height, Weight};
 
 /// Returns the name of the signing state, and the reason if signing is not enabled.
-pub(crate) fn state(view: &View) -> (&'static str, Option<String>) {
+pub fn state(view: &View) -> (&'static str, Option<String>) {
     let outlook = Outlook::of(view);
     match view.catch_up.hold.load().as_deref() {
         Some(reason) if view.validator.is_some() => ("disabled", Some(reason.clone())),
@@ -81,19 +81,22 @@ pub const fn remedy(signing: &Signing) -> &'static str {
 
 /// The facts that decide whether waiting brings signing back.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Outlook {
+pub struct Outlook {
+    /// Whether the validator signs now.
     pub signing: Signing,
     /// The tip of a vote history that is ahead of the chain (D-16).
     pub awaited_tip: Option<Height>,
     /// The height that peers claim.
     pub peers_height: Height,
+    /// Whether the network makes progress.
     pub liveness: Liveness,
     /// The date, in milliseconds since 1970 UTC.
     pub date_ms: u64,
 }
 
 impl Outlook {
-    pub(crate) fn of(view: &View) -> Self {
+    /// Reads the facts from one state of the node.
+    pub fn of(view: &View) -> Self {
         let standing = view.standing.load();
         Self {
             signing: standing.gauges.signing,
@@ -168,7 +171,7 @@ pub const fn why(cause: Cause) -> &'static str {
 }
 
 /// Returns the epoch that signing waits for, without a promise that it will come.
-pub(crate) fn needs(suspension: &Suspension) -> String {
+pub fn needs(suspension: &Suspension) -> String {
     let epoch = suspension.after_epoch.next();
     match suspension.after_ms {
         0 => format!("signing needs epoch {epoch} to begin"),

@@ -16,7 +16,7 @@ pub struct Stake<'a> {
 }
 
 /// Returns the stakes of a key. They are all in memory.
-pub fn stakes_of<'a>(state: &'a ChainState, params: &Params, key: &PublicKey) -> Vec<Stake<'a>> {
+pub(crate) fn stakes_of<'a>(state: &'a ChainState, params: &Params, key: &PublicKey) -> Vec<Stake<'a>> {
     let stake = |(outpoint, utxo): (&'a OutPoint, &'a Utxo)| {
         let (validator, free_from) = match utxo.output.lock {
             Lock::Bond { validator, .. } => (validator, None),

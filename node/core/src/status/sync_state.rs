@@ -70,13 +70,13 @@ impl fmt::Display for SyncState {
 }
 
 /// Returns the recent rates, if this node is fetching blocks from some peer.
-pub(crate) fn trend(view: &View) -> Option<Trend> {
+pub fn trend(view: &View) -> Option<Trend> {
     let trend = *view.catch_up.trend.load().as_deref().filter(|trend| trend.at.elapsed() < TREND_AGE_MAX)?;
     (SyncState::of(view) == SyncState::FetchingBlocks && !view.peers.load().is_empty()).then_some(trend)
 }
 
 /// Returns the rates and the cause if the chain grows as fast as this node fetches it.
-pub(crate) fn losing_ground(Trend { period, fetched, grown, waits_for_peers, .. }: Trend) -> Option<String> {
+pub fn losing_ground(Trend { period, fetched, grown, waits_for_peers, .. }: Trend) -> Option<String> {
     let cause = if waits_for_peers {
         "it mostly waits for answers, so its line or its peers are too slow"
     } else if fetched == 0.0 {

@@ -2,11 +2,12 @@
 
 use super::file_lock::FileLock;
 use super::{StoreError, StoreFile, WatchedFiles};
-use crate::wallet::{create_private_directory, directory_of, sync_directory};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use timecoin_common::files::directory_of;
+use timecoin_common::platform::{create_private_directory, sync_directory};
 
 /// The file that marks a data directory of TimeCoin and is locked while a node uses it.
 pub const LOCK_FILE: &str = "LOCK";

@@ -23,7 +23,7 @@ pub(crate) fn disks_of(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the free bytes on the fullest disk of `dir`, and a path on it.
-pub(crate) fn fullest_disk(dir: &Path) -> Option<(u64, PathBuf)> {
+pub fn fullest_disk(dir: &Path) -> Option<(u64, PathBuf)> {
     disks_of(dir).into_iter().filter_map(|path| Some((free_bytes(&path)?, path))).min()
 }
 

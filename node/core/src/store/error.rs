@@ -2,11 +2,11 @@
 
 use super::Heights;
 use crate::bounds::{DISK_FREE_BYTES_MIN, HISTORY_FREE_BYTES_MIN};
-use crate::exit::Exit;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Arc;
+use timecoin_common::exit::Exit;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::GenesisError;
@@ -293,7 +293,7 @@ impl StoreError {
     }
 
     /// Returns whether the files may be those of another node, so that no repair may touch them.
-    pub(crate) const fn forbids_repair(&self) -> bool {
+    pub const fn forbids_repair(&self) -> bool {
         matches!(self, Self::OtherGenesis { .. } | Self::HistoryInUse { .. })
     }
 
@@ -310,12 +310,12 @@ impl StoreError {
     }
 
     /// Returns whether the advice for this fault of the blocks is a repair.
-    pub(crate) const fn needs_repair(&self) -> bool {
+    pub const fn needs_repair(&self) -> bool {
         matches!(self, Self::Corrupt { .. } | Self::DamagedBlock { among: Some((_, false)), .. })
     }
 
     /// Returns whether this is damage that a repair of the blocks fixes (D-27).
-    pub(crate) fn is_of_blocks(&self) -> bool {
+    pub fn is_of_blocks(&self) -> bool {
         self.damaged() == Some(StoreFile::Blocks) && !matches!(self, Self::OtherVersion { .. })
     }
 

@@ -13,14 +13,14 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Work that is reported in the log until this is dropped.
 #[derive(Debug)]
-pub(crate) struct LongWork {
+pub struct LongWork {
     done: Arc<AtomicU64>,
     _end: mpsc::Sender<Infallible>,
 }
 
 impl LongWork {
     /// The target of the messages.
-    pub(crate) const LOG_TARGET: &str = module_path!();
+    pub const LOG_TARGET: &str = module_path!();
 
     /// Begins work of an unknown length.
     pub(crate) fn begin(what: &str) -> Self {
@@ -28,7 +28,7 @@ impl LongWork {
     }
 
     /// Begins work of `total` steps.
-    pub(crate) fn counted(what: &str, total: u64) -> Self {
+    pub fn counted(what: &str, total: u64) -> Self {
         let (end, ended) = mpsc::channel();
         let work = Self { done: Arc::default(), _end: end };
         let done = Arc::clone(&work.done);
@@ -49,7 +49,7 @@ impl LongWork {
     }
 
     /// Counts finished steps.
-    pub(crate) fn advance(&self, steps: usize) {
+    pub fn advance(&self, steps: usize) {
         self.done.fetch_add(steps as u64, Ordering::Relaxed);
     }
 }

@@ -27,7 +27,7 @@ pub(crate) const LINKED_EPOCHS: u64 = 64;
 /// The chain of a stopped node after its last stored block. The directory stays locked until this
 /// is dropped.
 #[derive(Debug)]
-pub(crate) struct Remains {
+pub struct Remains {
     /// The state after the last block.
     pub state: ChainState,
     /// Headers that lead to the last block (T-5): from genesis, and from any recent epoch.
@@ -39,7 +39,7 @@ pub(crate) struct Remains {
 
 impl Remains {
     /// Reads the ledger in `dir`, and applies the blocks above its checkpoint: in memory, unless they are too many.
-    pub(crate) fn read(dir: &Path, genesis: &Genesis) -> Result<Self, StoreError> {
+    pub fn read(dir: &Path, genesis: &Genesis) -> Result<Self, StoreError> {
         crate::store::rescued::check_adopted(dir)?;
         if ![StoreFile::Ledger, StoreFile::Blocks].iter().all(|file| dir.join(file.name()).exists()) {
             return Err(StoreError::NoData { dir: dir.to_owned() });
@@ -78,7 +78,7 @@ impl Remains {
     }
 
     /// Returns all unspent outputs, in order of outpoint.
-    pub(crate) fn outputs(&self) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), StoreError>>, StoreError> {
+    pub fn outputs(&self) -> Result<impl Iterator<Item = Result<(OutPoint, Utxo), StoreError>>, StoreError> {
         let mut outputs = StoreFile::Ledger.read(|| self.ledger.outputs())?;
         Ok(std::iter::from_fn(move || StoreFile::Ledger.read(|| outputs.next().transpose()).transpose()))
     }
@@ -90,7 +90,7 @@ impl Remains {
 }
 
 /// Returns the last block in the locked directory, if it has any.
-pub(crate) fn last_block(lock: &DirectoryLock, genesis: &Genesis) -> Result<Option<Checkpoint>, StoreError> {
+pub fn last_block(lock: &DirectoryLock, genesis: &Genesis) -> Result<Option<Checkpoint>, StoreError> {
     crate::store::rescued::check_adopted(lock.dir())?;
     if !lock.dir().join(StoreFile::Blocks.name()).exists() {
         return Ok(None);

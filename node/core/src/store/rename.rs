@@ -1,8 +1,9 @@
 //! Renaming that survives a power failure.
 
-use crate::wallet::{directory_of, sync_directory};
 use std::io;
 use std::path::Path;
+use timecoin_common::files::directory_of;
+use timecoin_common::platform::sync_directory;
 
 /// Renames a file or directory, and syncs the directories of both names.
 pub(super) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {

@@ -20,7 +20,7 @@ use std::time::Duration;
 use timecoin_protocol::hash::GenesisHash;
 
 /// Directory with the saved blocks. It stays until a clean stop, in case a restore overwrites them once more.
-pub(crate) const RESCUED_BLOCKS: &str = "recent.rescued";
+pub const RESCUED_BLOCKS: &str = "recent.rescued";
 /// Marker in that directory until the data is put back.
 const PENDING: &str = "pending";
 /// Pause between two saves.
@@ -154,7 +154,7 @@ pub(super) fn is_waiting(dir: &Path) -> bool {
 }
 
 /// Puts saved data in place, as a start would, and returns whether any was waiting.
-pub(crate) fn adopt_waiting(dir: &Path, network: GenesisHash) -> Result<bool, StoreError> {
+pub fn adopt_waiting(dir: &Path, network: GenesisHash) -> Result<bool, StoreError> {
     if !is_waiting(dir) {
         return Ok(false);
     }

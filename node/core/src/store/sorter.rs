@@ -37,7 +37,7 @@ pub(crate) struct Sorter<T, K> {
 
 /// Sorted rows, which can be read any number of times.
 #[derive(Debug)]
-pub(crate) struct Sorted<T, K>(Sorter<T, K>);
+pub struct Sorted<T, K>(Sorter<T, K>);
 
 /// The rest of one run.
 struct Cursor<T> {
@@ -85,7 +85,7 @@ impl<T: Clone + Encode + Decode<()>, K: Ord> Sorter<T, K> {
 
 impl<T: Clone + Decode<()>, K: Ord> Sorted<T, K> {
     /// Calls `visit` with each row, in ascending order.
-    pub(crate) fn for_each<E: From<StoreError>>(&self, mut visit: impl FnMut(T) -> Result<(), E>) -> Result<(), E> {
+    pub fn for_each<E: From<StoreError>>(&self, mut visit: impl FnMut(T) -> Result<(), E>) -> Result<(), E> {
         let on_disk = self.0.runs.iter().map(|run| Cursor { chunk: Vec::new().into_iter(), unread: run.clone() });
         let mut cursors: Vec<_> =
             on_disk.chain([Cursor { chunk: self.0.latest.clone().into_iter(), unread: 0..0 }]).collect();

@@ -19,7 +19,7 @@ use crate::platform::link_target;
 use redb::backends::InMemoryBackend;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::quoted;
+use timecoin_common::text::quoted;
 use timecoin_protocol::engine::has_unrecorded_precommit;
 use timecoin_protocol::genesis::Params;
 use timecoin_protocol::keys::PublicKey;
@@ -27,11 +27,12 @@ use timecoin_protocol::validator::Height;
 
 /// The proof that a vote history is stale.
 #[derive(Debug)]
-pub(crate) enum Stale {
+pub enum Stale {
     /// A node is running with the real history, which is this file.
     InUse(PathBuf),
     /// The real history is at hand, and belongs at `target`. It has run with the data directory `from`, and `to` is
     /// this node's.
+    #[expect(missing_docs, reason = "the variant describes them")]
     Outrun { real: PathBuf, target: PathBuf, from: PathBuf, to: PathBuf },
     /// A note names a later signature, made at this tip.
     Noted(Height),
@@ -41,7 +42,7 @@ pub(crate) enum Stale {
 
 /// The vote history that a command is about.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Candidate<'a> {
+pub enum Candidate<'a> {
     /// The one that a start would use now.
     Present,
     /// The present history in a relaunch. Its export promises to list all votes, so any later block makes it stale.
@@ -54,12 +55,7 @@ pub(crate) enum Candidate<'a> {
 
 /// Returns what a start would find about `candidate`, with the history `configured`. Changes nothing. An unreadable
 /// file proves nothing, since a validator must be able to leave a broken disk.
-pub(crate) fn staleness(
-    candidate: Candidate<'_>,
-    configured: &Path,
-    notes: &Notes,
-    params: Option<Params>,
-) -> Option<Stale> {
+pub fn staleness(candidate: Candidate<'_>, configured: &Path, notes: &Notes, params: Option<Params>) -> Option<Stale> {
     let file = &current_history(configured);
     let mut history = StoredJournal::read(StoreFile::History, InMemoryBackend::new()).ok()?;
     match candidate {
@@ -174,12 +170,12 @@ pub(super) fn lacks_precommit(
 impl Stale {
     /// Returns whether the real history is known. A start then refuses, since disabling the key would halt a small
     /// network without need.
-    pub(crate) const fn names_real(&self) -> bool {
+    pub const fn names_real(&self) -> bool {
         matches!(self, Self::InUse(_) | Self::Outrun { .. })
     }
 
     /// Returns the refusal of the history in `file`, with the remedy.
-    pub(crate) fn refusal(self, file: &Path) -> StoreError {
+    pub fn refusal(self, file: &Path) -> StoreError {
         match self {
             Self::InUse(path) => StoreError::HistoryInUse { path },
             stale => StoreError::Stale { path: file.to_owned(), text: stale.to_string() },

@@ -10,7 +10,6 @@ use super::database::LiveFile;
 use super::open_file::{OpenFile, Place};
 use super::{ChainReader, JournalFile, StoreError, StoreFile, rescued};
 use crate::mutex::lock;
-use crate::wallet::directory_of;
 use arc_swap::ArcSwap;
 use redb::backends::FileBackend;
 use std::collections::BTreeMap;
@@ -20,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
+use timecoin_common::files::directory_of;
 use timecoin_protocol::validator::Height;
 
 /// Number of the latest segments that are held open. They have all blocks above the ledger's checkpoint.

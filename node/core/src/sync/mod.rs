@@ -54,7 +54,7 @@ mod requests;
 mod trend;
 
 pub use crate::status::sync_state::SyncState;
-pub use peer_heights::PeerHeights;
+pub(crate) use peer_heights::PeerHeights;
 pub use requests::SnapshotRequests;
 
 use crate::view::View;

@@ -42,7 +42,7 @@
 
 pub mod cache;
 pub mod lanes;
-pub mod passing_on;
+pub(crate) mod passing_on;
 pub mod seen;
 
 mod batch;

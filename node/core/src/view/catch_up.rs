@@ -29,17 +29,17 @@ pub(crate) struct SyncProgress {
 
 /// The race between a node that fetches blocks and the growing chain.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Trend {
+pub struct Trend {
     /// End of the measurement.
-    pub(crate) at: Instant,
+    pub at: Instant,
     /// Duration of the measurement.
-    pub(crate) period: Duration,
+    pub period: Duration,
     /// Blocks per second that this node has applied.
-    pub(crate) fetched: f64,
+    pub fetched: f64,
     /// Blocks per second that the peers have added.
-    pub(crate) grown: f64,
+    pub grown: f64,
     /// Whether a request for blocks was in the network for most of the time.
-    pub(crate) waits_for_peers: bool,
+    pub waits_for_peers: bool,
 }
 
 /// The progress of a snapshot download (D-21).

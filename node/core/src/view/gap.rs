@@ -22,7 +22,7 @@ pub(crate) enum Hearing {
 
 /// The event that opened a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GapCause {
+pub enum GapCause {
     Start,
     Pause,
     LostVotes,
@@ -72,7 +72,7 @@ impl View {
     }
 
     /// Returns the cause of this node's gap, if it has one.
-    pub(crate) fn gap(&self) -> Option<GapCause> {
+    pub fn gap(&self) -> Option<GapCause> {
         let hearing = *lock(&self.hearing);
         match hearing {
             Hearing::Complete => None,

@@ -60,12 +60,12 @@ mod weights;
 mod work;
 
 pub(crate) use backlog::CallerGroup;
-pub use backlog::Ticket;
 pub(crate) use calls::DriverHandle;
 pub use calls::{Call, Question, SubmitError};
-pub use catch_up::Fetching;
-pub(crate) use catch_up::{SyncProgress, Trend};
-pub use counters::{Counter, Overload};
+pub(crate) use catch_up::Fetching;
+pub(crate) use catch_up::SyncProgress;
+pub use catch_up::Trend;
+pub(crate) use counters::{Counter, Overload};
 pub(crate) use disks::{DataRead, DiskRead};
 pub use events::ViewEvent;
 pub(crate) use gap::{GapCause, Hearing, Heartbeat};
@@ -76,7 +76,8 @@ pub(crate) use pinned::Pinned;
 pub(crate) use pool::{Pool, parties};
 pub(crate) use queued_gossip::QueuedGossip;
 pub use standing::Standing;
-pub(crate) use subscriptions::{Missed, Subscription};
+pub(crate) use subscriptions::Missed;
+pub use subscriptions::Subscription;
 pub(crate) use tip::{Arrival, TipAge};
 pub(crate) use weights::{real_total, real_weight};
 
@@ -176,8 +177,9 @@ pub struct View {
     /// Whether another node seems to use this node's peer id.
     pub peer_id_in_use: Arc<AtomicBool>,
     /// The parts of the swarm that other components use.
-    pub(crate) swarm: SwarmHandles,
-    pub(crate) invitation: Invitation,
+    pub swarm: SwarmHandles,
+    /// The instructions for newcomers.
+    pub invitation: Invitation,
 
     // Written by validator discovery and its directory (`masternodes/`).
     /// Validators' nodes.
@@ -373,7 +375,7 @@ impl View {
     }
 
     /// Like [`subscribe`](Self::subscribe), but the events come by turns, and are not copied.
-    pub(crate) fn follow(&self) -> Subscription {
+    pub fn follow(&self) -> Subscription {
         self.subscriptions.add()
     }
 

@@ -41,13 +41,13 @@ pub(crate) struct Upgrade {
 
 /// The instructions for newcomers on the network page.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Invitation {
+pub struct Invitation {
     /// The command that creates a node of this network.
     pub(crate) command: String,
     /// URL of the network's faucet.
     pub(crate) faucet: Option<String>,
     /// URL of the network's wallet page. `timed dev` knows it only once its port is open.
-    pub(crate) wallet: std::sync::OnceLock<String>,
+    pub wallet: std::sync::OnceLock<String>,
 }
 
 /// Returns the sets that a validator's node lists, newest first, if it is this node or connected to it.

@@ -103,7 +103,7 @@ impl Payments {
 
     /// Returns the outcome with which a payment has recently left the pool.
     #[must_use]
-    pub fn left_with(&self, txid: &Txid) -> Option<&Outcome> {
+    pub(crate) fn left_with(&self, txid: &Txid) -> Option<&Outcome> {
         self.outcomes.get(txid)
     }
 

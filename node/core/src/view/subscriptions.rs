@@ -23,7 +23,7 @@ pub(super) struct Subscriptions(Mutex<Vec<Weak<Inbox>>>);
 
 /// A reader's events. The writer never waits for it: a slow one loses the oldest, and is told so.
 #[derive(Debug)]
-pub(crate) struct Subscription(Arc<Inbox>);
+pub struct Subscription(Arc<Inbox>);
 
 #[derive(Debug, Default)]
 struct Inbox {
@@ -91,7 +91,7 @@ impl Subscription {
     }
 
     /// Waits until there are events, and leaves them in the queue.
-    pub(crate) async fn ready(&self) {
+    pub async fn ready(&self) {
         while self.waiting() == 0 {
             self.0.arrival.notified().await;
         }
@@ -112,7 +112,7 @@ impl Subscription {
     }
 
     /// Passes all waiting events to `handle`. Returns the number of events that were lost.
-    pub(crate) fn drain(&self, mut handle: impl FnMut(&ViewEvent)) -> u64 {
+    pub fn drain(&self, mut handle: impl FnMut(&ViewEvent)) -> u64 {
         let mut lost = 0;
         while let Some(next) = self.try_next() {
             match next {

@@ -1,8 +1,8 @@
 //! Human-readable formatting of amounts, times and hashes.
 
-use crate::wallet::format_time;
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
+use timecoin_common::amount::format_time;
 use timecoin_protocol::amount::Amount;
 
 /// Latest time that can be formatted, in milliseconds since 1970 UTC: the end of the year 9999.

@@ -1,16 +1,17 @@
 //! The banner that `timed dev` prints once the network is up.
 
-use super::endpoints::{Endpoints, NodeEndpoints};
+use super::endpoints::first_rpc;
 use crate::cli::console;
-use crate::cli::devnet::{Devnet, FUNDS, dev_phrase, phrase_file};
+use crate::cli::devnet::{Devnet, dev_phrase, phrase_file};
 use crate::cli::failure::Failure;
 use crate::cli::output::{BOLD, DIM, GOOD, Output, WARN, styled};
 use crate::cli::program::{program, quoted};
-use crate::version::speed_advice;
-use crate::wallet::format_time;
+use crate::cli::version::speed_advice;
 use serde_json::json;
 use std::path::Path;
+use timecoin_client::cli::endpoints::{Account, Endpoints, FUNDS, NodeEndpoints};
 use timecoin_client::cli::qr_code;
+use timecoin_common::amount::format_time;
 
 /// Prints accounts, endpoints and example commands.
 pub fn print(endpoints: &Endpoints, devnet: &Devnet, file: &Path, output: Output) -> Result<(), Failure> {
@@ -42,7 +43,7 @@ struct Commands {
 
 impl Commands {
     fn new(endpoints: &Endpoints, devnet: &Devnet) -> Result<Self, Failure> {
-        let rpc = endpoints.rpc()?;
+        let rpc = first_rpc(endpoints)?;
         let well_known = devnet.phrase.words() == dev_phrase()?.words();
         let wallet = if well_known {
             "--dev".to_owned()
@@ -66,7 +67,7 @@ fn accounts(endpoints: &Endpoints) -> Vec<String> {
         String::new(),
         styled(BOLD, &format!("Accounts ({} TIME each at the start)", format_time(FUNDS))),
     ];
-    let row = |(number, account): (usize, &super::endpoints::Account)| {
+    let row = |(number, account): (usize, &Account)| {
         format!("  {number:>2}  {}  {}", account.address, styled(DIM, &account.private_key))
     };
     lines.extend((1..).zip(&endpoints.accounts).map(row));

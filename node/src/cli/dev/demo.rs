@@ -1,11 +1,12 @@
 //! Makes one real payment over RPC to demonstrate the network and its speed.
 
 use crate::cli::console;
-use crate::cli::devnet::{Devnet, funded_keys};
+use crate::cli::devnet::Devnet;
 use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use timecoin_client::cli::endpoints::funded_keys;
 use timecoin_client::{Chain, Client, Order, Trust, Wallet};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};

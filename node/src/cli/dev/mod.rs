@@ -10,23 +10,22 @@ mod network;
 mod servers;
 mod status;
 
-pub use endpoints::{Account, Endpoints, NodeEndpoints};
-
 use super::STOP_GRACE;
 use super::console::{self, end_line};
 use super::devnet::{Devnet, SECRET_FILES, dev_phrase, hide_from_git, known_rules};
 use super::failure::{Failure, Misuse};
 use super::logging;
 use super::output::Output;
-use crate::config::LogConfig;
-use crate::exit::Exit;
-use crate::platform::StopSignals;
-use crate::wallet::Phrase;
 use clap::Args;
 use network::RunningNetwork;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use timecoin_client::Client;
+use timecoin_client::cli::endpoints::Endpoints;
+use timecoin_client::wallet::Phrase;
+use timecoin_common::exit::Exit;
+use timecoin_core::config::LogConfig;
+use timecoin_core::platform::StopSignals;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 use timecoin_protocol::rules::RuleSet;
 use tokio_util::sync::CancellationToken;
@@ -114,7 +113,7 @@ impl DevArgs {
     /// Runs the command.
     pub async fn run(&self, output: Output) -> Result<Exit, Failure> {
         logging::start(&LogConfig::new(&self.log_level, output.json).map_err(Misuse::LogLevel)?)?;
-        crate::platform::allow_many_files();
+        timecoin_core::platform::allow_many_files();
         let mut signals = StopSignals::for_server().map_err(Failure::Runtime)?;
         self.endpoints.as_deref().map(Endpoints::check_replaceable).transpose()?;
         let home = self.home()?;
@@ -162,10 +161,10 @@ impl DevArgs {
         output: Output,
     ) -> Result<(), Failure> {
         network.ready().await?;
-        let endpoints = Endpoints::new(home.path(), devnet, network);
+        let endpoints = endpoints::collect(home.path(), devnet, network);
         let file = self.endpoints.clone().unwrap_or_else(|| home.path().join("endpoints.json"));
         let watch = status::Watch::new(network).ok_or(Misuse::Other("a network needs a node"))?;
-        let client = Client::waiting(&endpoints.rpc()?, None, demo::WAIT)?;
+        let client = Client::waiting(&endpoints::first_rpc(&endpoints)?, None, demo::WAIT)?;
         let mut payment = std::pin::pin!(futures::future::maybe_done(demo::pay(&client, devnet)));
         // Scripts pay as soon as the network is announced, and would compete with this payment for coins.
         // Writing the file and the banner would also count as its time, since they share its task.

@@ -6,15 +6,15 @@ use crate::cli::console;
 use crate::cli::devnet::{Devnet, NodeKeys, node_directory};
 use crate::cli::failure::Failure;
 use crate::cli::output::Output;
-use crate::config::history_beside;
-use crate::masternodes::KnownPeers;
-use crate::node::{Node, NodeBuilder, NodeError, StartError, keypair};
-use crate::status::quorum::Heard;
 use futures::future::{join_all, select_all};
 use libp2p::Multiaddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use timecoin_core::config::history_beside;
+use timecoin_core::masternodes::KnownPeers;
+use timecoin_core::node::{Node, NodeBuilder, NodeError, StartError, keypair};
+use timecoin_core::status::quorum::Heard;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::genesis::Genesis;
 use tokio_util::sync::CancellationToken;
@@ -163,7 +163,7 @@ mod tests {
     /// Regression test: the first payment waited up to 200 ms for validators that did not sign yet.
     #[tokio::test(flavor = "multi_thread")]
     async fn all_validators_of_a_ready_network_sign_d_18() {
-        crate::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
+        timecoin_core::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
         let home = tempfile::tempdir().unwrap();
         let devnet = Devnet::found("dev", dev_phrase().unwrap(), 4, 1_000, 60);
         devnet.create(home.path()).unwrap();

@@ -1,12 +1,12 @@
 //! Addresses and ports of the servers of a development network.
 
 use crate::cli::own_address;
-use crate::config::{NodeConfig, PublicRpcConfig, RpcConfig, WebConfig, host_name, web_origin};
-use crate::node::Node;
-use crate::rpc::bounds::PUBLIC_POINTS_PER_SECOND;
 use clap::Args;
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
+use timecoin_core::config::{NodeConfig, PublicRpcConfig, RpcConfig, WebConfig, host_name, web_origin};
+use timecoin_core::node::Node;
+use timecoin_core::rpc::bounds::PUBLIC_POINTS_PER_SECOND;
 
 /// Ports of RPC, metrics and pages; 0 lets the system choose.
 pub type Ports = [u16; 3];

@@ -3,13 +3,13 @@
 use super::network::RunningNetwork;
 use crate::cli::console;
 use crate::cli::output::{Output, WARN, styled};
-use crate::node::Node;
-use crate::status::signing;
-use crate::view::{Outcome, Subscription, ViewEvent};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
+use timecoin_core::node::Node;
+use timecoin_core::status::signing;
+use timecoin_core::view::{Outcome, Subscription, ViewEvent};
 use timecoin_protocol::engine::Status;
 
 /// Window over which payments per second are measured.

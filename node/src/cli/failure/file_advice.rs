@@ -4,14 +4,14 @@ use super::Failure;
 use crate::cli::installation::{Installation, SERVICE_DIRECTORIES, SERVICE_USER, is_service_user, ownership_of};
 use crate::cli::program::quoted;
 use crate::cli::remedy::{installation, is_validator_key};
-use crate::config::ConfigError;
-use crate::node::StartError;
-use crate::platform::{Ownership, ownership};
-use crate::store::{LOCK_FILE, StoreError};
-use crate::wallet::PrivateFileError;
 use std::fs::DirEntry;
 use std::io::ErrorKind;
 use std::path::Path;
+use timecoin_common::files::PrivateFileError;
+use timecoin_core::config::ConfigError;
+use timecoin_core::node::StartError;
+use timecoin_core::platform::{Ownership, ownership};
+use timecoin_core::store::{LOCK_FILE, StoreError};
 
 /// The contents of a directory from `timed init`, which may be a disk of its own.
 const NODE_FILES: [&str; 8] = [
@@ -144,7 +144,7 @@ fn has_only_node_files(directory: &Path) -> bool {
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
-    use crate::platform::User;
+    use timecoin_core::platform::User;
 
     /// Returns the advice for a process that owns nothing, about a file of `owner`.
     fn advice_about(path: &Path, found: &Path, (uid, name): (u32, &str)) -> String {

@@ -1,9 +1,9 @@
 //! The errors of launching a network from the declarations of its validators.
 
-use crate::config::Fault;
-use crate::relaunch::RelaunchError;
 use libp2p::Multiaddr;
 use std::path::PathBuf;
+use timecoin_core::config::Fault;
+use timecoin_core::relaunch::RelaunchError;
 use timecoin_protocol::address::AddressError;
 use timecoin_protocol::genesis::GenesisError;
 

@@ -4,16 +4,19 @@
 pub(super) mod file_advice;
 pub(super) mod launch;
 
-use crate::config::ConfigError;
-use crate::exit::Exit;
-use crate::failure::Reason;
-use crate::node::{NodeError, StartError};
-use crate::store::{SnapshotError, StoreError};
-use crate::wallet::{AmountError, BuildError, KeystoreError, PhraseError, PrivateFileError, RequestError};
 use launch::{DeclarationError, Problems};
 use std::io::ErrorKind;
 use std::path::PathBuf;
+use timecoin_client::wallet::{BuildError, KeystoreError, PhraseError};
 use timecoin_client::{Error as ClientError, RpcFailure};
+use timecoin_common::amount::AmountError;
+use timecoin_common::exit::Exit;
+use timecoin_common::files::PrivateFileError;
+use timecoin_common::request::RequestError;
+use timecoin_core::config::ConfigError;
+use timecoin_core::failure::Reason;
+use timecoin_core::node::{NodeError, StartError};
+use timecoin_core::store::{SnapshotError, StoreError};
 use timecoin_protocol::address::AddressError;
 use timecoin_protocol::receipt::ReceiptError;
 
@@ -96,6 +99,7 @@ impl From<NodeError> for Failure {
             NodeError::Config(error) => error.into(),
             NodeError::Key(error) => error.into(),
             NodeError::Start(error) => error.into(),
+            other => Self::Runtime(std::io::Error::other(other)),
         }
     }
 }
@@ -185,7 +189,7 @@ pub enum Misuse {
     OtherContent(PathBuf),
     /// Invalid log level.
     #[error("--log-level: {0}")]
-    LogLevel(crate::config::Fault),
+    LogLevel(timecoin_core::config::Fault),
     /// Any other usage error.
     #[error("{0}")]
     Other(&'static str),
@@ -309,7 +313,7 @@ mod tests {
         let exit = |error: StoreError| Failure::Start(StartError::Store(error)).exit();
         assert_eq!(exit(StoreError::InUse { dir: dir.clone() }), Exit::InUse);
         assert_eq!(exit(StoreError::Foreign { dir, found: "y".into() }), Exit::Usage);
-        let file = crate::store::StoreFile::Journal;
+        let file = timecoin_core::store::StoreFile::Journal;
         assert_eq!(exit(StoreError::Corrupt { file, reason: "z".into() }), Exit::Database);
     }
 }

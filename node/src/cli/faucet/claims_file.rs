@@ -2,13 +2,13 @@
 
 use super::limits::{Claimant, Limits};
 use crate::cli::Failure;
-use crate::clock::date;
-use crate::wallet::replace_private;
 use serde::{Deserialize, Serialize};
 use std::io::{Error, ErrorKind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use timecoin_client::text::{json_fault, read_text};
+use timecoin_common::files::replace_private;
+use timecoin_common::text::{json_fault, read_text};
+use timecoin_core::clock::date;
 use timecoin_protocol::hash::GenesisHash;
 
 #[derive(Serialize, Deserialize)]

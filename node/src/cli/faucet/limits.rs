@@ -1,10 +1,10 @@
 //! Rate limits: one payment per interval for each address and each IP address.
 
-use crate::clock::span_text;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
+use timecoin_core::clock::span_text;
 use timecoin_protocol::address::Owner;
 
 /// Maximum number of remembered claims. At this limit, payments stop until a claim expires, so that

@@ -1,10 +1,11 @@
 //! The faucet's wallet.
 
-use crate::cli::{Failure, Misuse};
+use crate::cli::failure::{Failure, Misuse};
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_client::wallet::{Phrase, read_private_text};
+use timecoin_client::wallet::Phrase;
 use timecoin_client::{Chain, Client, Error, Order, Trust, Wallet};
+use timecoin_common::files::read_private_text;
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::{GenesisHash, Txid};

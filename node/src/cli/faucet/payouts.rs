@@ -5,12 +5,12 @@
 
 use super::Faucet;
 use crate::cli::Failure;
-use crate::mutex::lock;
-use crate::wallet::BuildError;
 use std::collections::HashSet;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 use timecoin_client::Error;
+use timecoin_client::wallet::BuildError;
+use timecoin_core::mutex::lock;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::hash::Txid;

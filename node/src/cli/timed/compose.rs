@@ -48,7 +48,7 @@ fn split<'a>(text: &'a str, mark: &str) -> (&'a str, &'a str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{KEYS, Key};
+    use timecoin_core::config::{KEYS, Key};
 
     #[test]
     fn the_file_for_four_validators_is_that_of_the_repository() {

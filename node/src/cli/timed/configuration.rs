@@ -4,16 +4,16 @@ use super::flags::NodeFlags;
 use super::role;
 use crate::cli::failure::Failure;
 use crate::cli::output::{DIM, GOOD, Output, print, styled, table};
-use crate::config::{
-    ConfigError, DEFAULT_FILE, Effective, GenesisFile, NodeConfig, Origin, Sources, load, parse, read_genesis,
-};
-use crate::exit::Exit;
-use crate::node::{StartError, check_files, credentials_warning, read_credentials};
-use crate::store::HistoryAt;
-use crate::wallet::{PrivateFileError, read_key};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use timecoin_common::exit::Exit;
+use timecoin_common::files::{PrivateFileError, read_key};
+use timecoin_core::config::{
+    ConfigError, DEFAULT_FILE, Effective, GenesisFile, NodeConfig, Origin, Sources, load, parse, read_genesis,
+};
+use timecoin_core::node::{StartError, check_files, credentials_warning, read_credentials};
+use timecoin_core::store::HistoryAt;
 use timecoin_protocol::ledger::genesis_state;
 
 /// Configuration subcommands.
@@ -120,7 +120,7 @@ fn check_start(effective: &Effective, config: &NodeConfig) -> Result<Option<Stri
     let key = config.validator_key_file.as_deref().map(read_key).transpose()?;
     let history = key.zip(config.history_file.clone()).map(|(key, path)| HistoryAt { path, key: key.public() });
     let checkpoints = [config.checkpoints.clone(), network.checkpoints].concat();
-    let now_ms = crate::clock::date().millis();
+    let now_ms = timecoin_core::clock::date().millis();
     check_files(&config.data_dir, history.as_ref(), &network.genesis, &checkpoints, now_ms)?;
     Ok(note)
 }

@@ -1,21 +1,21 @@
 //! `timed db`: maintenance of a node's files (`SPEC.md` D-22).
 
-use crate::bounds::{DISK_FREE_BYTES_MIN, EPOCHS_KEPT_MIN};
 use crate::cli::failure::file_advice::link_note;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BAD, GOOD, Output, styled, table};
 use crate::cli::remedy::completed;
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::role;
-use crate::config::{NodeConfig, Retention, read_genesis};
-use crate::exit::Exit;
-use crate::store::{
-    Backup, BackupError, Downgrade, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER,
-    Statistics, StoreError, StoreFile, back_up, fullest_disk,
-};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use timecoin_common::exit::Exit;
+use timecoin_core::bounds::{DISK_FREE_BYTES_MIN, EPOCHS_KEPT_MIN};
+use timecoin_core::config::{NodeConfig, Retention, read_genesis};
+use timecoin_core::store::{
+    Backup, BackupError, FileUse, Heights, Maintenance, MaintenanceReport, Remedy, SEGMENT_FOLDER, Statistics,
+    StoreError, StoreFile, back_up, fullest_disk,
+};
 use timecoin_protocol::hash::GenesisHash;
 
 /// Last line of a check or repair that has found no other fault.
@@ -43,11 +43,6 @@ pub enum DbCommand {
     Compact(FileFlags),
     /// Remove old blocks, also on a full disk. They are gone for good, so an archive refuses.
     Prune(Prune),
-    /// Store further blocks in blocks/, which needs fewer writes. From rule set 3 on, every node does. Programs that
-    /// cannot read them then refuse the directory.
-    Migrate(FileFlags),
-    /// Rewrite the ledger so that the previous release can open it. Run this before you go back to that release.
-    Downgrade(FileFlags),
 }
 
 /// Arguments of `backup`.
@@ -108,8 +103,6 @@ impl DbCommand {
             Self::Backup(arguments) => backup(arguments, output),
             Self::Compact(flags) => compact(flags, output),
             Self::Prune(arguments) => prune(arguments, output),
-            Self::Migrate(flags) => migrate(flags, output),
-            Self::Downgrade(flags) => downgrade(flags, output),
         }
     }
 }
@@ -368,32 +361,6 @@ fn prune(arguments: &Prune, output: Output) -> Result<Exit, Failure> {
             false => format!("removed {removed}{free}"),
         }
     });
-    Ok(Exit::Ok)
-}
-
-fn migrate(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (config, maintenance) = open(flags)?;
-    let is_changed = maintenance.migrate(&read_genesis(&config.genesis)?)?;
-    output.result(&json!({"event": "migrated", "changed": is_changed}), || match is_changed {
-        true => "new blocks go to blocks/; programs that cannot read them now refuse this directory".to_owned(),
-        false => "new blocks go to blocks/ already; nothing was changed".to_owned(),
-    });
-    Ok(Exit::Ok)
-}
-
-fn downgrade(flags: &FileFlags, output: Output) -> Result<Exit, Failure> {
-    let (config, maintenance) = open(flags)?;
-    let result = maintenance.downgrade(&read_genesis(&config.genesis)?)?;
-    let text = match result {
-        Downgrade::Done => "the previous release can open the ledger, until this one runs the node again",
-        Downgrade::Needless => "the previous release can open the ledger already",
-        Downgrade::TooLate => {
-            let text = "the chain has a rule set that the previous release lacks, so this node cannot go back to it; \
-                        nothing was changed";
-            return Err(Misuse::Other(text).into());
-        }
-    };
-    output.result(&json!({"event": "downgraded", "changed": result == Downgrade::Done}), || text.to_owned());
     Ok(Exit::Ok)
 }
 

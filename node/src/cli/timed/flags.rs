@@ -2,9 +2,11 @@
 
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::remedy::NamedNode;
-use crate::config::{CONFIG_VARIABLE, Effective, NodeConfig, Override, Sources, load, parse, process_environment};
 use clap::Args;
 use std::path::PathBuf;
+use timecoin_core::config::{
+    CONFIG_VARIABLE, Effective, NodeConfig, Override, Sources, load, parse, process_environment,
+};
 
 /// The flags that locate a node's files. Flags override the environment (`TIMED_SECTION__KEY`),
 /// which overrides the configuration file.

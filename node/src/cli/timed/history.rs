@@ -4,20 +4,20 @@ use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, WARN, styled, table};
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::role;
-use crate::clock::{date, date_text};
-use crate::config::{NodeConfig, read_genesis};
-use crate::exit::Exit;
-use crate::status::quorum::is_own_quorum;
-use crate::status::signing;
-use crate::store::{
-    Candidate, HistoryAt, HistoryHead, HistorySummary, Remains, StoreError, adopt_waiting, export_history,
-    import_history, show_history, vouch,
-};
-use crate::wallet::read_key;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use timecoin_client::cli::confirm;
+use timecoin_common::exit::Exit;
+use timecoin_common::files::read_key;
+use timecoin_core::clock::{date, date_text};
+use timecoin_core::config::{NodeConfig, read_genesis};
+use timecoin_core::status::quorum::is_own_quorum;
+use timecoin_core::status::signing;
+use timecoin_core::store::{
+    Candidate, HistoryAt, HistoryHead, HistorySummary, Remains, StoreError, adopt_waiting, export_history,
+    import_history, show_history, vouch,
+};
 use timecoin_protocol::engine::Cause;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::ledger::genesis_state;

@@ -5,28 +5,28 @@ use super::join::{self, Fetched, check_pin, genesis_hash, kind_name};
 use super::new_config::{NodePlan, write_config};
 use super::{compose, new_directory};
 use crate::cli::devnet::{
-    Devnet, EPOCH_BLOCKS, NodeKeys, dev_address, funded_keys, genesis_file, known_rules, node_directory, phrase_file,
-    write_genesis,
+    Devnet, EPOCH_BLOCKS, NodeKeys, genesis_file, known_rules, node_directory, phrase_file, write_genesis,
 };
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::installation::timed_for;
 use crate::cli::output::{BOLD, Output, WARN, print, styled};
 use crate::cli::program::{program, quoted};
-use crate::config::{
-    GenesisFile, Profile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network, size_bytes,
-};
-use crate::exit::Exit;
-use crate::node::StartError;
-use crate::node::keypair;
-use crate::store::is_unused;
-use crate::wallet::Phrase;
 use clap::{ArgGroup, Args};
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use serde_json::json;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::clean_text;
+use timecoin_client::cli::endpoints::{dev_address, funded_keys};
+use timecoin_client::wallet::Phrase;
+use timecoin_common::exit::Exit;
+use timecoin_common::text::clean_text;
+use timecoin_core::config::{
+    GenesisFile, Profile, Retention, SIZE_FORMAT, Sources, bootstrap_list, load, parse, public_network, size_bytes,
+};
+use timecoin_core::node::StartError;
+use timecoin_core::node::keypair;
+use timecoin_core::store::is_unused;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::bounds::EPOCH_BLOCKS_MIN;
 use timecoin_protocol::hash::GenesisHash;

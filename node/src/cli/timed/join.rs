@@ -1,13 +1,13 @@
 //! Gets a network's description from bootstrap peers, and says whom the user trusts for it (N-44).
 
 use crate::cli::failure::{Failure, NETWORK};
-use crate::config::GenesisFile;
-use crate::network::{FetchError, LocalAddresses, Outcome, fetch_descriptions};
 use futures::future::join_all;
 use libp2p::{Multiaddr, PeerId};
 use std::fmt;
 use std::time::{Duration, Instant};
-use timecoin_client::text::{TEXT_BYTES_MAX, clean_text};
+use timecoin_common::text::{TEXT_BYTES_MAX, clean_text};
+use timecoin_core::config::GenesisFile;
+use timecoin_core::network::{FetchError, LocalAddresses, Outcome, fetch_descriptions};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;

@@ -4,14 +4,14 @@ use super::flags::FileFlags;
 use crate::cli::devnet::{create_validator_key, hide_from_git};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{Output, table};
-use crate::config::history_beside;
-use crate::exit::Exit;
-use crate::node::{keypair, random_key};
-use crate::store::current_history;
-use crate::wallet::{PrivateFileError, create_key, directory_of, read_key};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use timecoin_common::exit::Exit;
+use timecoin_common::files::{PrivateFileError, create_key, directory_of, read_key};
+use timecoin_core::config::history_beside;
+use timecoin_core::node::{keypair, random_key};
+use timecoin_core::store::current_history;
 use timecoin_protocol::keys::SecretKey;
 
 /// Arguments of `keys`.

@@ -32,17 +32,17 @@ use super::failure::Failure;
 use super::faucet::FaucetArgs;
 use super::output::Output;
 use super::{Workload, console};
-use crate::exit::Exit;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use std::process::ExitCode;
+use timecoin_common::exit::Exit;
 
 /// The TimeCoin node.
 #[derive(Debug, Parser)]
 #[command(
     name = "timed",
     version,
-    long_version = crate::version::LONG.as_str(),
+    long_version = crate::cli::version::LONG.as_str(),
     about = "The TimeCoin node: payments that are final in well under a second",
     after_help = "Examples:\n  \
         timed dev                              a network of four validators on this machine\n  \
@@ -112,8 +112,8 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    timecoin_client::cli::forbid_core_dumps();
-    crate::platform::disable_huge_pages();
+    timecoin_common::platform::forbid_core_dumps();
+    timecoin_core::platform::disable_huge_pages();
     let line = timecoin_client::cli::parse::<Timed>();
     if line.command.is_some() && line.run != run::RunArgs::default() {
         // Refuse these flags instead of silently ignoring them.
@@ -125,7 +125,7 @@ pub fn main() -> ExitCode {
         super::logging::show_progress();
     }
     let workload = match line.command {
-        None | Some(Command::Run(_) | Command::Dev(_)) => Workload::Server(crate::node::threads_at_start()),
+        None | Some(Command::Run(_) | Command::Dev(_)) => Workload::Server(timecoin_core::node::threads_at_start()),
         Some(Command::Faucet(_)) => Workload::Server(0),
         Some(Command::Init(_) | Command::Validator(_) | Command::Traffic(_)) => Workload::Asking,
         Some(_) => Workload::Short,

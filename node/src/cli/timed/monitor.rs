@@ -1,19 +1,19 @@
 //! Log lines about the state of a running node: a summary each minute, and changes as they happen.
 
-use crate::bounds::EVENT_COUNT_INTERVAL_MS;
 use crate::cli::remedy::completed;
-use crate::metrics::replay::Replay;
-use crate::metrics::{LOG_LINES_DROPPED, watched};
-use crate::query::{duration, percent};
-use crate::status::health::{Place, margin_warning, problems};
-use crate::status::quorum::{Heard, Names, launch};
-use crate::status::signing;
-use crate::status::validators::{ValidatorStatuses, Vote};
-use crate::view::{View, ViewEvent};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use timecoin_core::bounds::EVENT_COUNT_INTERVAL_MS;
+use timecoin_core::metrics::replay::Replay;
+use timecoin_core::metrics::{LOG_LINES_DROPPED, watched};
+use timecoin_core::query::{duration, percent};
+use timecoin_core::status::health::{Place, margin_warning, problems};
+use timecoin_core::status::quorum::{Heard, Names, launch};
+use timecoin_core::status::signing;
+use timecoin_core::status::validators::{ValidatorStatuses, Vote};
+use timecoin_core::view::{View, ViewEvent};
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::keys::PublicKey;
 use timecoin_protocol::validator::Height;

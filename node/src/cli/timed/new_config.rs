@@ -1,11 +1,11 @@
 //! The configuration file that `timed init` writes for a node.
 
 use crate::cli::failure::Failure;
-use crate::config::Profile;
-use crate::wallet::create_private;
 use libp2p::Multiaddr;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use timecoin_common::files::create_private;
+use timecoin_core::config::Profile;
 
 /// The parts of a configuration file that differ between nodes.
 pub struct NodePlan {
@@ -99,11 +99,11 @@ mod tests {
         let plan = NodePlan { profile: profile.clone(), ..NodePlan::plain(Ipv4Addr::UNSPECIFIED, 65_000) };
         write_config(directory.path(), &plan).unwrap();
         let file = Some(directory.path().join("config.toml"));
-        let sources = crate::config::Sources { file, ..Default::default() };
-        let config = crate::config::parse(&crate::config::load(&sources).unwrap()).unwrap();
+        let sources = timecoin_core::config::Sources { file, ..Default::default() };
+        let config = timecoin_core::config::parse(&timecoin_core::config::load(&sources).unwrap()).unwrap();
         assert_eq!(config.profile, Some(profile));
         assert_eq!(config.listen[0], "/ip4/0.0.0.0/tcp/65000".parse().unwrap());
-        assert_eq!(crate::config::implied_ipv6(&config)[0], "/ip6/::/tcp/65000".parse().unwrap());
+        assert_eq!(timecoin_core::config::implied_ipv6(&config)[0], "/ip6/::/tcp/65000".parse().unwrap());
         assert_eq!(config.rpc.unwrap().listen, "127.0.0.1:65001".parse().unwrap());
         assert_eq!(config.web.unwrap().listen, "127.0.0.1:65003".parse().unwrap());
     }

@@ -5,10 +5,11 @@
 
 use crate::cli::devnet::{SECRET_FILES, hide_from_git};
 use crate::cli::failure::Failure;
-use crate::wallet::{directory_of, sync_directory};
 use std::ffi::OsString;
 use std::io;
 use std::path::Path;
+use timecoin_common::files::directory_of;
+use timecoin_common::platform::sync_directory;
 
 /// The folder with complete files that have not all been moved up.
 const COMPLETE: &str = ".timed-init";

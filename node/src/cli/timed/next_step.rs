@@ -7,12 +7,14 @@ use super::join::kind_name;
 use crate::cli::own_address;
 use crate::cli::program::quoted;
 use crate::cli::remedy::installation;
-use crate::config::{GenesisFile, NodeConfig, RpcConfig};
-use crate::wallet::{Keystore, format_time, read_address, state_beside};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::read_text;
+use timecoin_client::wallet::{Keystore, read_address};
 use timecoin_client::{Chain, Client, Trust};
+use timecoin_common::amount::format_time;
+use timecoin_common::files::state_beside;
+use timecoin_common::text::read_text;
+use timecoin_core::config::{GenesisFile, NodeConfig, RpcConfig};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::BOND_UNITS_MIN;
 

@@ -2,12 +2,12 @@
 
 use crate::cli::console::{end_line, redraw};
 use crate::cli::output::Output;
-use crate::query::{duration, percent};
-use crate::status::sync_state::{losing_ground, trend};
-use crate::sync::SyncState;
-use crate::view::{Trend, View};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
+use timecoin_core::query::{duration, percent};
+use timecoin_core::status::sync_state::{losing_ground, trend};
+use timecoin_core::sync::SyncState;
+use timecoin_core::view::{Trend, View};
 
 /// Interval between warnings that the node comes no closer. They are too long for the redrawn line.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

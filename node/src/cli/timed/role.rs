@@ -7,15 +7,15 @@
 
 use crate::cli::failure::Misuse;
 use crate::cli::output::Output;
-use crate::config::{Effective, NodeConfig, Origin, read_genesis};
-use crate::platform::anchored;
-use crate::store::{
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use timecoin_common::files::{read_key, replace_private};
+use timecoin_core::config::{Effective, NodeConfig, Origin, read_genesis};
+use timecoin_core::platform::anchored;
+use timecoin_core::store::{
     self, Candidate, HistoryHead, LOCK_FILE, Notes, Stale, StoreError, StoreFile, confirm_last_block, current_history,
     peek_history,
 };
-use crate::wallet::{read_key, replace_private};
-use serde::{Deserialize, Serialize};
-use std::path::{Path, PathBuf};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::hash::GenesisHash;

@@ -7,14 +7,14 @@ use crate::cli::devnet::write_genesis;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{GOOD, Output, styled};
 use crate::cli::{STOP_GRACE, json_log, logging};
-use crate::config::{GenesisFile, NodeConfig, is_json, parse, public_network};
-use crate::exit::Exit;
-use crate::node::{Node, NodeBuilder};
-use crate::platform::{ServiceState, StopSignals, allow_many_files, notify_service};
 use clap::Args;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
+use timecoin_common::exit::Exit;
+use timecoin_core::config::{GenesisFile, NodeConfig, is_json, parse, public_network};
+use timecoin_core::node::{Node, NodeBuilder};
+use timecoin_core::platform::{ServiceState, StopSignals, allow_many_files, notify_service};
 use timecoin_protocol::hash::GenesisHash;
 use tracing::Level;
 
@@ -76,11 +76,11 @@ pub async fn run(args: &RunArgs, output: Output) -> Result<Exit, Failure> {
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
-        commit = crate::version::commit(),
+        commit = timecoin_core::version::commit(),
         data_dir = &*data_dir.to_string_lossy(),
         "starting"
     );
-    if let Some(advice) = crate::version::speed_advice("cargo build --release") {
+    if let Some(advice) = crate::cli::version::speed_advice("cargo build --release") {
         tracing::warn!("{advice}");
     }
     let mut node = tokio::select! {

@@ -1,14 +1,14 @@
 //! A node as a system service: it waits for addresses that come late in a boot, and keeps a status line.
 
 use crate::cli::failure::Failure;
-use crate::node::{Node, NodeBuilder, StartError};
-use crate::platform::{ServiceState, notify_service};
-use crate::status::health::why_not_current;
-use crate::status::signing;
-use crate::view::View;
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::time::Duration;
+use timecoin_core::node::{Node, NodeBuilder, StartError};
+use timecoin_core::platform::{ServiceState, notify_service};
+use timecoin_core::status::health::why_not_current;
+use timecoin_core::status::signing;
+use timecoin_core::view::View;
 use tokio::time::{Instant, sleep};
 
 /// Time after which a listening address that this machine lacks counts as mistyped. Systemd gives the service that

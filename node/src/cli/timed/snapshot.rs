@@ -4,13 +4,13 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{GOOD, Output, styled};
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::role;
-use crate::clock::Clock;
-use crate::config::GenesisFile;
-use crate::exit::Exit;
-use crate::store::{Candidate, SnapshotSummary, Trust, export_snapshot, import_snapshot};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::path::PathBuf;
+use timecoin_common::exit::Exit;
+use timecoin_core::clock::Clock;
+use timecoin_core::config::GenesisFile;
+use timecoin_core::store::{Candidate, SnapshotSummary, Trust, export_snapshot, import_snapshot};
 use timecoin_protocol::hash::BlockHash;
 
 /// Snapshot commands. Stop the node first, since it locks its directory.

@@ -3,18 +3,20 @@
 //! It is a command of `timed` because the image has no shell. The stream has an account of its own, which pays itself.
 //! With the funded addresses, it would compete with their user for coins, and bury that user's history.
 
-use crate::cli::devnet::{ACCOUNT_TRAFFIC, funded_keys};
+use crate::cli::devnet::ACCOUNT_TRAFFIC;
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
-use crate::exit::Exit;
-use crate::platform::StopSignals;
 use clap::Args;
 use serde_json::json;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
-use timecoin_client::wallet::{Phrase, read_private_text};
+use timecoin_client::cli::endpoints::funded_keys;
+use timecoin_client::wallet::Phrase;
 use timecoin_client::{Chain, Client, Order, Trust, Wallet};
+use timecoin_common::exit::Exit;
+use timecoin_common::files::read_private_text;
+use timecoin_core::platform::StopSignals;
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::keys::SecretKey;

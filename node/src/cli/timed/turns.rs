@@ -81,11 +81,14 @@ pub(super) fn spared(members: &[Member], turn: u64) -> Vec<PublicKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::validators::tests::key;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
     use timecoin_protocol::address::Owner;
     use timecoin_protocol::validator::{Validator, ValidatorSet};
+
+    fn key(number: u8) -> PublicKey {
+        PublicKey([number; 32])
+    }
 
     /// Returns whether the signers without `gone` are a quorum in both epochs, by the protocol's own rule.
     fn goes_on(members: &[Member], gone: &[PublicKey]) -> bool {
@@ -105,7 +108,7 @@ mod tests {
         for seed in 0..500 {
             let mut rng = StdRng::seed_from_u64(seed);
             let count = rng.random_range(1..12);
-            let member = |number: u16| {
+            let member = |number: u8| {
                 let scale = [2, 1_000, 100_000, 100_000][rng.random_range(0..4)];
                 let weights = [0; 2].map(|_| Weight(scale * rng.random_range(1..5)));
                 Member { key: key(number), weights, has_signed: rng.random_bool(0.9) }

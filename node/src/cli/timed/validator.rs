@@ -7,14 +7,14 @@ use super::{next_step, validator_list};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::remedy::completed;
-use crate::config::{NodeConfig, Profile};
-use crate::exit::Exit;
-use crate::query::{code, percent};
-use crate::status::health::reach_text;
-use crate::status::quorum::key_and_profile;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use timecoin_client::{Client, RpcFailure};
+use timecoin_common::exit::Exit;
+use timecoin_core::config::{NodeConfig, Profile};
+use timecoin_core::query::percent;
+use timecoin_core::status::health::reach_text;
+use timecoin_core::status::quorum::key_and_profile;
 use timecoin_protocol::validator::Height;
 
 /// Commands about the validator of a running node.
@@ -37,14 +37,7 @@ impl ValidatorCommand {
         let files = match self {
             Self::Status(files) => files,
             Self::List(files) => {
-                let table = match ask(&client_of(&files.read()?)?, "getvalidatortable", json!([])).await {
-                    Err(RpcFailure::Refused(refusal)) if refusal.code == code::METHOD_NOT_FOUND => {
-                        return Err(Failure::input(
-                            "the running node is too old for this list; upgrade it first".into(),
-                        ));
-                    }
-                    table => table?,
-                };
+                let table = ask(&client_of(&files.read()?)?, "getvalidatortable", json!([])).await?;
                 output.result(&json!(table), || validator_list::text(&table));
                 return Ok(Exit::Ok);
             }

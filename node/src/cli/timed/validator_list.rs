@@ -1,9 +1,9 @@
 //! `timed validator list`: the table of validators in a terminal of 80 columns.
 
 use crate::cli::output::table;
-use crate::query::{coming_sentences, percent, presence_sentences, rules_text};
-use crate::status::quorum::key_and_profile;
 use timecoin_api::{Presence, ValidatorRow, ValidatorTable};
+use timecoin_core::query::{coming_sentences, percent, presence_sentences, rules_text};
+use timecoin_core::status::quorum::key_and_profile;
 use timecoin_protocol::validator::Weight;
 use unicode_width::UnicodeWidthStr;
 
@@ -55,13 +55,12 @@ fn fitted(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::validators::tests::key;
     use timecoin_api::ComingRules;
 
     #[test]
     fn the_widest_table_fits_and_names_only_those_known_to_be_late() {
         let row = |number, presence, rule_set| ValidatorRow {
-            key: key(number),
+            key: timecoin_protocol::keys::PublicKey([number; 32]),
             name: Some("節".repeat(21)),
             contact: Some(format!("ops-{number}@example.org")),
             weight: Weight(333),
@@ -92,7 +91,7 @@ mod tests {
         };
         let text = text(&list);
         assert!(text.lines().all(|line| line.width() <= COLUMNS) && text.contains("節節節節節節節節節…"), "{text}");
-        let called: Vec<u16> = (1..=5).filter(|number| text.contains(&format!("ops-{number}@"))).collect();
+        let called: Vec<u8> = (1..=5).filter(|number| text.contains(&format!("ops-{number}@"))).collect();
         assert_eq!(called, [2, 4], "{text}");
     }
 }

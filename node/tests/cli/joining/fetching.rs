@@ -4,8 +4,8 @@ use super::stranger::{PIECE_BYTES, PROTOCOL, Reply, Stranger, description, frame
 use crate::remedies::site::{LONG, START, Site, time};
 use libp2p::PeerId;
 use std::time::Duration;
+use timecoin_core::config::{GenesisFile, read_genesis};
 use timecoin_harness::{NetworkDirectory, Node, Port};
-use timecoin_node::config::{GenesisFile, read_genesis};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::PublicKey;

@@ -7,7 +7,7 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{StreamProtocol, Swarm};
 use std::io;
 use std::time::Duration;
-use timecoin_node::network::{swarm_config, transport};
+use timecoin_core::network::{swarm_config, transport};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::genesis::Genesis;
 use tokio::runtime::Runtime;

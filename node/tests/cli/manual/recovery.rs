@@ -4,9 +4,9 @@
 use crate::page::{Reader, section};
 use std::fs;
 use tempfile::TempDir;
+use timecoin_core::config::GenesisFile;
+use timecoin_core::store::{HistoryAt, Store};
 use timecoin_harness::{run, until};
-use timecoin_node::config::GenesisFile;
-use timecoin_node::store::{HistoryAt, Store};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::engine::{Cause, Journal, Record, Suspension};
 use timecoin_protocol::validator::Epoch;
@@ -184,10 +184,10 @@ fn a_wait_that_a_wrong_date_made_long_starts_again_d_15() {
     let (directory, mut reader) = running(5);
     reader.stop("my-node");
     let node = directory.path().join("my-node");
-    let key = timecoin_node::wallet::read_key(&node.join("validator.key")).unwrap().public();
+    let key = timecoin_common::files::read_key(&node.join("validator.key")).unwrap().public();
     let history = HistoryAt { path: node.join("validator.key.history"), key };
     let genesis = GenesisFile::read(&directory.path().join("genesis.toml")).unwrap().genesis;
-    let after_ms = timecoin_node::clock::date().millis() + 365 * 86_400_000;
+    let after_ms = timecoin_core::clock::date().millis() + 365 * 86_400_000;
     let suspension = Suspension { cause: Cause::Missing, after_epoch: Epoch(0), after_ms };
     let mut opened = Store::open_with(&node.join("data"), &genesis, Some(&history)).unwrap();
     opened.journal.append(&[Record::Suspension(Some(suspension))]).unwrap();
@@ -247,7 +247,7 @@ fn a_reset_network_runs_with_the_old_keys() {
 fn validators_that_start_early_hear_when_the_network_starts_and_who_is_there() {
     let (directory, mut reader) = network(LONG_EPOCH);
     let mut file = GenesisFile::read(&directory.path().join("genesis.toml")).unwrap();
-    file.genesis.time_ms = timecoin_node::clock::date().millis() + 7_200_000;
+    file.genesis.time_ms = timecoin_core::clock::date().millis() + 7_200_000;
     for node in &NODES[..3] {
         fs::write(directory.path().join(node).join("genesis.toml"), file.to_toml().unwrap()).unwrap();
         reader.start(node);

@@ -3,9 +3,9 @@
 
 use crate::page::section;
 use crate::remedies::site::{FUNDS, LONG, Site, days_ago_ms, time, toml_block, word_after};
+use timecoin_client::wallet::read_address;
+use timecoin_core::config::read_genesis;
 use timecoin_harness::{Dev, Port, Process, has_programs};
-use timecoin_node::config::read_genesis;
-use timecoin_node::wallet::read_address;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::rules::RuleSet;

@@ -5,8 +5,8 @@
 use crate::page::{Reader, scripts, section};
 use crate::remedies::site::{Site, command_in, word_after};
 use serde_json::Value;
+use timecoin_core::config::read_genesis;
 use timecoin_harness::{Port, Process, compile_library, has_programs, run, until};
-use timecoin_node::config::read_genesis;
 
 const LAUNCH: &str = include_str!("../../../docs/LAUNCH.md");
 const JOIN: &str = include_str!("../../../docs/JOIN.md");

@@ -9,7 +9,7 @@ use timecoin_harness::{NetworkDirectory, Node, WAIT_TIMEOUT, block_on, until};
 /// Regression test: the explorer took all descriptors.
 #[test]
 fn idle_visitors_of_the_explorer_leave_room_for_the_operator() {
-    timecoin_node::platform::allow_many_files();
+    timecoin_core::platform::allow_many_files();
     let network = NetworkDirectory::new(1);
     let node = Node::start(&mut network.wrapped(&["sh", "-c", "ulimit -n 1024; exec \"$0\" \"$@\""], "node-1"));
     node.await_ready();
@@ -25,7 +25,7 @@ fn idle_visitors_of_the_explorer_leave_room_for_the_operator() {
 /// Regression test: the probes were closed too, without a line in the log.
 #[test]
 fn clients_with_the_password_leave_room_for_probes_and_peers() {
-    timecoin_node::platform::allow_many_files();
+    timecoin_core::platform::allow_many_files();
     let network = NetworkDirectory::new(1);
     let mut timed = network.wrapped(&["sh", "-c", "ulimit -n 1024; exec \"$0\" \"$@\""], "node-1");
     // A connection over QUIC needs no descriptor.

@@ -21,8 +21,8 @@ mod table;
 mod two_events;
 mod wrong_starts;
 
+use timecoin_common::files::read_key;
 use timecoin_harness::{NetworkDirectory, Node};
-use timecoin_node::wallet::read_key;
 
 /// An epoch that outlasts a test, so that no weight fades.
 const LONG_EPOCH: u64 = 100_000;

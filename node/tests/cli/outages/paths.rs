@@ -68,7 +68,7 @@ fn a_follower_that_restarts_while_its_sentry_is_down_finds_the_other_n_18() {
 
 /// Regression test: it dialled nobody until the frozen connections were closed, after 15 s.
 #[test]
-#[ignore = "in the full tier"]
+#[ignore = "takes minutes; `.ci/long endurance` runs it"]
 fn a_follower_whose_two_validators_freeze_pays_through_others_n_18() {
     let _turn = heavy();
     let network = NetworkDirectory::with_blocks(9, 1_000, LONG_EPOCH);

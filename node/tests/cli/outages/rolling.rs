@@ -48,7 +48,7 @@ impl Cluster {
 
 /// Regression test: with one of four off, `healthcheck` and `validator status` exited with 0.
 #[test]
-#[ignore = "in the full tier"]
+#[ignore = "takes minutes; `.ci/long endurance` runs it"]
 fn each_of_four_validators_may_stop_in_turn_but_none_while_another_is_off() {
     let mut cluster = Cluster::start(4);
     for number in 0..4 {

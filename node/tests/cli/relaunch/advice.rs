@@ -3,8 +3,8 @@
 use super::stopped::Stopped;
 use crate::page::section;
 use crate::remedies::site::command_in;
+use timecoin_core::config::read_genesis;
 use timecoin_harness::Process;
-use timecoin_node::config::read_genesis;
 
 /// The address of the stored wallet, which the stored watcher follows.
 const SHOP: &str = "dtime1qqjh4ytcvy05ztmhvlrf3555drpsay5ntqfe7c5k";

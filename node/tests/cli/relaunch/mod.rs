@@ -9,7 +9,7 @@ pub mod stopped;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use timecoin_node::config::read_genesis;
+use timecoin_core::config::read_genesis;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::transaction::Lock;
 

@@ -2,7 +2,7 @@
 
 use super::site::{FUNDS, LONG, SHORT, Site, command_in, time, word_after};
 use std::cell::Cell;
-use timecoin_node::wallet::read_address;
+use timecoin_client::wallet::read_address;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_testkit::devnet;

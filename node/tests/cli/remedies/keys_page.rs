@@ -3,8 +3,8 @@
 use super::site::{FUNDS, LONG, SHORT, Site, time};
 use crate::page::{Reader, section};
 use serde_json::Value;
+use timecoin_client::wallet::read_address;
 use timecoin_harness::poll;
-use timecoin_node::wallet::read_address;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::{Lock, Output};
 use timecoin_testkit::{bond, devnet};

@@ -4,9 +4,10 @@ use crate::page::Reader;
 use serde_json::Value;
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
+use timecoin_client::wallet::read_address;
+use timecoin_common::files::read_key;
+use timecoin_core::config::GenesisFile;
 use timecoin_harness::{Ran, poll, run};
-use timecoin_node::config::GenesisFile;
-use timecoin_node::wallet::{read_address, read_key};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::PublicKey;
@@ -21,7 +22,7 @@ pub const LONG: u64 = 100_000;
 
 /// Returns a date that is longer ago than three such epochs, in milliseconds since 1970 UTC.
 pub fn days_ago_ms() -> u64 {
-    timecoin_node::clock::date().millis() - 5 * 86_400_000
+    timecoin_core::clock::date().millis() - 5 * 86_400_000
 }
 /// The spendable money of the wallet at first, in units.
 pub const FUNDS: u64 = time(5_000_000);
@@ -218,7 +219,7 @@ impl Site {
 
     /// Waits until the blocks of a late launch have reached the present date, which takes a minute (B-12).
     pub fn await_present(&mut self, node: &str) {
-        let now_ms = timecoin_node::clock::date().millis();
+        let now_ms = timecoin_core::clock::date().millis();
         let script = format!("time-cli --json --cookie {node}/data/rpc.cookie getblockchaininfo");
         self.until(&script, |info| {
             serde_json::from_str(info).is_ok_and(|it: Value| it["time_ms"].as_u64() > Some(now_ms))

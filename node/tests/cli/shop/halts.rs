@@ -5,7 +5,8 @@ use crate::shop::proxy::{liar, unknown_method};
 use serde_json::{Value, json};
 use std::time::Duration;
 use timecoin_client::Order;
-use timecoin_client::wallet::{Draft, read_key};
+use timecoin_client::wallet::Draft;
+use timecoin_common::files::read_key;
 use timecoin_harness::{Node, Port, block_on, until};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::transaction::Lock;
@@ -84,7 +85,7 @@ fn a_third_of_the_weight_is_bonded_for_a_new_key_only_through_its_node_v_8() {
     let net = net();
     let file = "net/node-2/validator.key";
     [file, &format!("{file}.history")].iter().for_each(|old| std::fs::remove_file(net.path(old)).unwrap());
-    timecoin_client::wallet::create_key(&net.path(file), &key(30)).unwrap();
+    timecoin_common::files::create_key(&net.path(file), &key(30)).unwrap();
     let rich = |line: &str| net.cli(&format!("{} {line}", by(RICH)));
     let bond = format!("bond 600000 --validator-key {file}");
     rich(&bond).fails_with("repeat this command with that node's --rpc and --cookie");

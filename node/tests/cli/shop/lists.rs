@@ -11,7 +11,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
-use timecoin_client::wallet::format_time;
+use timecoin_common::amount::format_time;
 use timecoin_harness::heavy;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;

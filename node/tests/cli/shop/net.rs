@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use timecoin_client::wallet::{read_key, replace_private};
 use timecoin_client::{Chain, Client, Error, Trust, Wallet};
+use timecoin_common::files::{read_key, replace_private};
+use timecoin_core::config::GenesisFile;
 use timecoin_harness::{Node, Port, Process, Ran, await_snapshot, block_on, command, poll, run, until};
-use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::genesis::Genesis;
 use timecoin_protocol::keys::SecretKey;

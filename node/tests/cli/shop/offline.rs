@@ -2,8 +2,9 @@
 
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, key, owner, time_cli};
 use std::sync::Arc;
-use timecoin_client::wallet::{Phrase, read_key};
+use timecoin_client::wallet::Phrase;
 use timecoin_client::{Chain, Order, Trust, Wallet};
+use timecoin_common::files::read_key;
 use timecoin_harness::{Ran, block_on, run};
 use timecoin_protocol::amount::Amount;
 

@@ -5,7 +5,7 @@ use crate::shop::books::{added_up, next_second};
 use crate::shop::net::{ANN, Net, RICH, SHOP, TIME, by};
 use crate::shop::proxy::{liar, unknown_method};
 use serde_json::{Value, json};
-use timecoin_client::wallet::read_key;
+use timecoin_common::files::read_key;
 use timecoin_harness::{Process, until};
 
 const KEY_FILE: &str = "net/node-3/validator.key";

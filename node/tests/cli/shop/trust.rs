@@ -103,8 +103,9 @@ fn an_old_mainnet_needs_a_checkpoint_and_is_followed_through_a_change_of_validat
 
 #[test]
 fn the_keys_for_development_work_only_on_a_devnet() {
-    use timecoin_client::wallet::{Phrase, UnlockedWallet, create_private};
+    use timecoin_client::wallet::{Phrase, UnlockedWallet};
     use timecoin_client::{Chain, Trust, Wallet};
+    use timecoin_common::files::create_private;
     for (kind, name) in [(NetworkKind::Testnet, "testnet"), (NetworkKind::Mainnet, "mainnet")] {
         let net = Net::with(|genesis| (genesis.network, genesis.params.unbonding_blocks) = (kind, 90_000));
         let pin = format!("--genesis {}", net.genesis.hash());

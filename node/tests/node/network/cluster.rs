@@ -8,10 +8,10 @@ use prometheus_client::registry::Registry;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use timecoin_harness::WAIT_TIMEOUT;
-use timecoin_node::network::{
+use timecoin_core::network::{
     Command, Counters, Event, GossipId, NetworkConfig, NetworkError, PeerInfo, RelayNeeds, listen,
 };
+use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_protocol::engine::Verdict;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::wire::Topic;
@@ -24,7 +24,7 @@ pub const QUIC: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 
 /// Returns the settings of a node of the test network that listens on `listen`.
 pub fn config(listen: &str) -> NetworkConfig {
-    timecoin_node::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
+    timecoin_core::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
     let mut config = NetworkConfig::new(GenesisHash([7; 32]), Keypair::generate_ed25519());
     config.listen = vec![listen.parse().unwrap()];
     config

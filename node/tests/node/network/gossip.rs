@@ -3,9 +3,9 @@
 use crate::network::cluster::{Node, TCP, config, join, join_only, pair};
 use std::sync::Arc;
 use std::time::Duration;
+use timecoin_core::bounds::RELAY_TAKERS_MAX;
+use timecoin_core::network::{Command, Event, GossipId};
 use timecoin_harness::within;
-use timecoin_node::bounds::RELAY_TAKERS_MAX;
-use timecoin_node::network::{Command, Event, GossipId};
 use timecoin_protocol::block::{Closing, CompactBlock, Header, Proposal};
 use timecoin_protocol::bounds::GOSSIP_BYTES_MAX;
 use timecoin_protocol::codec::encode;

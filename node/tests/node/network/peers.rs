@@ -8,8 +8,8 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use timecoin_core::network::{Command, Event, NetworkConfig, NetworkError, OutboundId, RequestKind};
 use timecoin_harness::within;
-use timecoin_node::network::{Command, Event, NetworkConfig, NetworkError, OutboundId, RequestKind};
 use timecoin_protocol::engine::Offence;
 use timecoin_protocol::hash::GenesisHash;
 

@@ -36,7 +36,7 @@ async fn gossip_heals_in_both_directions_n_38() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    let is_gossip = |event: &_| matches!(event, timecoin_node::network::Event::Gossip { .. }).then_some(());
+    let is_gossip = |event: &_| matches!(event, timecoin_core::network::Event::Gossip { .. }).then_some(());
     tokio::select! {
         () = repeat => {}
         () = peer.expect("gossip of the node", is_gossip) => {}

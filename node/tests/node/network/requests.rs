@@ -2,8 +2,8 @@
 
 use crate::network::cluster::{Node, QUIC, TCP, pair};
 use std::sync::Arc;
-use timecoin_node::bounds::{REQUESTS_PER_PEER_MAX, STRANGER_TXIDS_PER_SECOND_MAX};
-use timecoin_node::network::{Command, Event, InboundId, OutboundId, RequestFailure, RequestKind};
+use timecoin_core::bounds::{REQUESTS_PER_PEER_MAX, STRANGER_TXIDS_PER_SECOND_MAX};
+use timecoin_core::network::{Command, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use timecoin_protocol::bounds::{REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::validator::Height;

@@ -3,7 +3,7 @@
 use crate::network::cluster::{Node, TCP, join_only, pair};
 use libp2p::PeerId;
 use std::sync::Arc;
-use timecoin_node::network::{Command, Event};
+use timecoin_core::network::{Command, Event};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::finality::{Phase, VoteBatch};
 use timecoin_protocol::hash::{GenesisHash, Txid};

@@ -7,8 +7,8 @@ use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{StreamProtocol, Swarm, SwarmBuilder, identify, noise, tcp, yamux};
 use std::io;
 use std::time::Duration;
+use timecoin_core::network::{Command, Event, RequestKind, network_name};
 use timecoin_harness::WAIT_TIMEOUT;
-use timecoin_node::network::{Command, Event, RequestKind, network_name};
 use timecoin_protocol::bounds::REQUEST_BYTES_MAX;
 
 /// A codec that writes raw requests, without adding the kind and length.

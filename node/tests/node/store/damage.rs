@@ -4,8 +4,8 @@ use crate::store::support::disk::Disk;
 use crate::store::support::solo::Solo;
 use crate::store::support::{Choices, solo};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use timecoin_node::driver::consensus::TurnError;
-use timecoin_node::store::{Disks, StoreError};
+use timecoin_core::driver::consensus::TurnError;
+use timecoin_core::store::{Disks, StoreError};
 
 const HEIGHT: u64 = 30;
 

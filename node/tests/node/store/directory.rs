@@ -1,8 +1,8 @@
 //! Tests of data directory ownership and locking (`SPEC.md` D-8).
 
 use crate::store::support::{Chain, edit_database, genesis, owner};
-use timecoin_node::exit::Exit;
-use timecoin_node::store::{Store, StoreError, StoreFile};
+use timecoin_common::exit::Exit;
+use timecoin_core::store::{Store, StoreError, StoreFile};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::Height;
 

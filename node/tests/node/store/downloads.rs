@@ -4,7 +4,7 @@ use super::support::edit_database;
 use super::support::solo::Stopped;
 use std::path::Path;
 use std::sync::Arc;
-use timecoin_node::store::{KeptSnapshots, Maintenance, Store, export_snapshot};
+use timecoin_core::store::{KeptSnapshots, Maintenance, Store, export_snapshot};
 use timecoin_protocol::validator::Height;
 use timecoin_protocol::wire::SnapshotRequest;
 
@@ -63,7 +63,7 @@ fn a_download_outlasts_a_failure_of_storage_d_30() {
     let intact = std::fs::read(node.ledger()).unwrap();
     std::fs::write(node.ledger(), [1; 9_000]).unwrap();
     assert!(node.open().is_err());
-    timecoin_node::store::remove_unfinished(&node.data).unwrap();
+    timecoin_core::store::remove_unfinished(&node.data).unwrap();
     std::fs::write(node.ledger(), intact).unwrap();
     assert_eq!(node.open().unwrap().state, source.state);
 }

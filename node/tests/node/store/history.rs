@@ -4,7 +4,7 @@ use crate::store::support::{Chain, genesis};
 use std::path::Path;
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_node::store::{
+use timecoin_core::store::{
     HistoryAt, Opened, Store, StoreError, Voted, create_history, export_history, import_history, show_history, vouch,
 };
 use timecoin_protocol::bft::Locks;

@@ -2,7 +2,7 @@
 
 use crate::store::support::Chain;
 use std::path::Path;
-use timecoin_node::store::{Opened, Store, StoreError};
+use timecoin_core::store::{Opened, Store, StoreError};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::finality::{Phase, VoteBatch};

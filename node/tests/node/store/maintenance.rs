@@ -4,7 +4,7 @@ use crate::store::support::solo::Stopped;
 use crate::store::support::{Choices, edit_database, flatten};
 use redb::{ReadableTable, TableDefinition, WriteTransaction};
 use std::path::PathBuf;
-use timecoin_node::store::{Maintenance, MaintenanceReport, Remedy, StoreFile};
+use timecoin_core::store::{Maintenance, MaintenanceReport, Remedy, StoreFile};
 
 const BLOCKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("blocks");
 const UTXOS: TableDefinition<'static, &[u8; 36], &[u8]> = TableDefinition::new("utxos");
@@ -59,7 +59,7 @@ fn a_sound_node_is_found_sound_and_no_file_changes() {
 fn rows_that_belong_to_no_chain_are_found_although_their_checksums_are_right() {
     let blocks = |change_blocks: fn(&WriteTransaction)| {
         let node = Stopped::new();
-        edit_database(&node.data.join("blocks.redb"), change_blocks);
+        node.edit_blocks(change_blocks);
         faults(&node)
     };
     let found = blocks(|transaction| drop(transaction.open_table(BLOCKS).unwrap().remove(4).unwrap()));

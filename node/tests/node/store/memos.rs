@@ -4,7 +4,7 @@ use crate::store::support::solo::{MEMO, Stopped};
 use crate::store::support::{Chain, edit_database, flatten};
 use redb::TableDefinition;
 use std::path::Path;
-use timecoin_node::store::Store;
+use timecoin_core::store::Store;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 
@@ -47,7 +47,7 @@ fn the_index_stays_incomplete_until_a_damaged_block_is_mended() {
     let node = Stopped::new();
     let block = node.open().unwrap().reader.transaction(&node.paid[0]).unwrap().unwrap().block;
     cut_index(&node.ledger(), 0);
-    edit_database(&node.data.join("blocks.redb"), |transaction| {
+    node.edit_blocks(|transaction| {
         let mut blocks = transaction.open_table(TableDefinition::<u64, &[u8]>::new("blocks")).unwrap();
         blocks.insert(block.block.header.height.0, b"rot".as_slice()).unwrap();
     });

@@ -2,8 +2,8 @@
 
 use crate::store::support::{Chain, Choices, OWNERS, owner};
 use proptest::prelude::*;
-use timecoin_node::bounds::LAYERS_MAX;
-use timecoin_node::store::{Opened, Rank, Store};
+use timecoin_core::bounds::LAYERS_MAX;
+use timecoin_core::store::{Opened, Rank, Store};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::ledger::UtxoSet;
 

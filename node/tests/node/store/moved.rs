@@ -2,7 +2,7 @@
 
 use crate::store::support::solo::{Running, Stopped};
 use std::fs;
-use timecoin_node::store::{HistoryAt, Store, Trust, export_history, export_snapshot, import_history, import_snapshot};
+use timecoin_core::store::{HistoryAt, Store, Trust, export_history, export_snapshot, import_history, import_snapshot};
 use timecoin_protocol::engine::{Cause, Journal, Record, Signing};
 use timecoin_protocol::validator::Height;
 
@@ -106,7 +106,7 @@ fn a_vote_that_follows_the_deletion_of_its_history_survives_a_crash_d_32() {
     fs::remove_file(&stopped.history.path).unwrap();
     let paid = running.pay(50).unwrap();
     drop(running);
-    assert!(timecoin_node::store::show_history(&link).unwrap().unwrap().head.is_retired);
+    assert!(timecoin_core::store::show_history(&link).unwrap().unwrap().head.is_retired);
     let mut running = start(&stopped);
     running.run_to(8).unwrap();
     assert!(running.reader.transaction(&paid).unwrap().is_some());
@@ -185,7 +185,7 @@ fn a_follower_that_gets_a_key_keeps_its_blocks_and_signs_unless_they_show_that_k
         let stopped = Stopped::at(3);
         let key = timecoin_testkit::key(1, number).public();
         let history = HistoryAt { path: stopped.data.with_extension("history"), key };
-        timecoin_node::store::create_history(&history).unwrap();
+        timecoin_core::store::create_history(&history).unwrap();
         let opened = Store::open_with(&follower_of(&stopped), &stopped.solo.genesis, Some(&history)).unwrap();
         assert_eq!((opened.past.doubt, opened.reader.tip()), (doubt, Height(3)));
     }

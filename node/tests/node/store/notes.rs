@@ -4,8 +4,8 @@
 use crate::store::support::solo::Stopped;
 use std::fs;
 use std::path::{Path, PathBuf};
+use timecoin_core::store::{HistoryAt, Opened, Store, StoreError, create_history, vouch};
 use timecoin_harness::{command, run, until};
-use timecoin_node::store::{HistoryAt, Opened, Store, StoreError, create_history, vouch};
 use timecoin_protocol::engine::Cause;
 
 /// A validator's files in the directory `node`, on a machine that has its notes in `notes`.

@@ -2,8 +2,8 @@
 
 use super::support::solo::Solo;
 use std::sync::Arc;
-use timecoin_node::config::Retention;
-use timecoin_node::store::{KeptSnapshots, Maintenance, Store, Trust, import_snapshot};
+use timecoin_core::config::Retention;
+use timecoin_core::store::{KeptSnapshots, Maintenance, Store, Trust, import_snapshot};
 use timecoin_protocol::validator::Height;
 
 const EPOCH_BLOCKS: u64 = 4;

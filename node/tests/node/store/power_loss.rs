@@ -3,7 +3,7 @@
 use crate::store::support::disk::Disk;
 use crate::store::support::{Chain, Choices};
 use proptest::prelude::*;
-use timecoin_node::store::{Disks, Opened, Store, StoreError};
+use timecoin_core::store::{Disks, Opened, Store, StoreError};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::validator::{Height, Round};
 

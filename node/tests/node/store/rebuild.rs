@@ -2,8 +2,8 @@
 
 use crate::store::support::{genesis, owner};
 use std::sync::Arc;
-use timecoin_node::bounds::LAYERS_MAX;
-use timecoin_node::store::{Opened, Store, StoreError, StoreFile};
+use timecoin_core::bounds::LAYERS_MAX;
+use timecoin_core::store::{Opened, Store, StoreError, StoreFile};
 use timecoin_protocol::block::{Block, Commit, CommitSignature, CommittedBlock};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 use timecoin_protocol::finality::Seal;

@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
-use timecoin_node::config::GenesisFile;
-use timecoin_node::driver::consensus::Consensus;
-use timecoin_node::store::{Downgrade, HistoryAt, Maintenance, Statistics, Store, StoreFile, Trust, import_snapshot};
-use timecoin_node::wallet::read_key;
+use timecoin_common::files::read_key;
+use timecoin_core::config::GenesisFile;
+use timecoin_core::driver::consensus::Consensus;
+use timecoin_core::store::{HistoryAt, Maintenance, Store, Trust, import_snapshot};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::{Config, Engine, Tuning};
 use timecoin_protocol::genesis::Genesis;
@@ -187,28 +187,6 @@ fn runs_and_filters_open_whole_d_34() {
 }
 
 #[test]
-fn a_node_that_has_pruned_gets_the_layout_of_the_last_release_back_u_7() {
-    let dir = tempfile::tempdir().unwrap();
-    unpack(NETWORK_BLOCKS_12, dir.path());
-    let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
-    let home = dir.path().join("net/node-1");
-    restore(&home, &genesis).engine().ledger().checkpoint().unwrap();
-    let maintenance = Maintenance::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
-    let ledger = || {
-        let Statistics { blocks, mut files, .. } = maintenance.statistics().unwrap();
-        assert!(blocks.unwrap().0 > Height(1), "it has pruned");
-        files.retain(|file| file.file == StoreFile::Ledger);
-        let tables = files[0].tables.iter().filter(|table| table.name != "meta" && table.rows > 0);
-        (files[0].version, Vec::from_iter(tables.map(|table| (table.name.clone(), table.rows))))
-    };
-    let (version, rows) = ledger();
-    assert_eq!((version, maintenance.downgrade(&genesis).unwrap()), (Some(12), Downgrade::Done));
-    assert_eq!(ledger(), (Some(11), rows));
-    let report = maintenance.verify(&genesis, true, &|_| {});
-    assert!(report.faults.is_empty(), "{:?}", report.faults);
-}
-
-#[test]
 fn used_ids_and_the_first_rules_open_whole_l_14_g_4() {
     let dir = tempfile::tempdir().unwrap();
     unpack(NETWORK_RULES_5, dir.path());
@@ -231,19 +209,25 @@ fn used_ids_and_the_first_rules_open_whole_l_14_g_4() {
 
 /// A directory of a release goes on in segments, and keeps every block that it had.
 #[test]
-fn files_of_both_releases_migrate_on_request_and_stay_whole_d_26() {
+fn files_of_both_releases_migrate_at_their_start_and_stay_whole_d_26() {
     for archive in [NETWORK_0_1_0, NETWORK_DD84637] {
         let dir = tempfile::tempdir().unwrap();
         unpack(archive, dir.path());
         let genesis = Arc::new(GenesisFile::read(&dir.path().join("net/genesis.toml")).unwrap().genesis);
         for home in (1..=4).map(|number| dir.path().join(format!("net/node-{number}"))) {
-            let maintenance = Maintenance::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
-            let before = maintenance.verify(&genesis, true, &|_| {});
-            assert!(maintenance.migrate(&genesis).unwrap());
-            let after = maintenance.verify(&genesis, true, &|_| {});
-            assert!(after.faults.is_empty() && after.sound == before.sound, "{after:?}");
-            drop(maintenance);
-            assert!(restore(&home, &genesis).engine().chain_state().height.0 >= 40);
+            let maintenance = || Maintenance::of(&home.join("data"), Some(home.join("validator.key.history"))).unwrap();
+            let version = || {
+                let files = maintenance().statistics().unwrap().files;
+                files.iter().find(|file| file.path.ends_with("blocks.redb")).unwrap().version
+            };
+            let before = maintenance().verify(&genesis, true, &|_| {});
+            assert!(version() < Some(12));
+            let height = restore(&home, &genesis).engine().chain_state().height;
+            let after = maintenance().verify(&genesis, true, &|_| {});
+            assert!(after.faults.is_empty() && after.sound[0] == before.sound[0], "{before:?}, {after:?}");
+            assert_eq!(version(), Some(12));
+            assert!(height.0 >= 40);
+            assert_eq!(restore(&home, &genesis).engine().chain_state().height, height);
         }
     }
 }

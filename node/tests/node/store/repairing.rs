@@ -2,7 +2,7 @@
 
 use crate::store::support::solo::Stopped;
 use std::sync::Arc;
-use timecoin_node::store::Maintenance;
+use timecoin_core::store::Maintenance;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::keys::Signature;
@@ -108,7 +108,14 @@ fn faults(node: &Stopped) -> String {
 /// Regression test: such a backup was "in order", and the first start deleted all its segments.
 #[test]
 fn a_backup_without_its_first_blocks_is_a_fault_and_a_start_deletes_nothing_d_8() {
-    let node = Stopped::at(BLOCKS);
+    // Its first blocks are in the table, as after an upgrade.
+    let mut node = Stopped::at(8);
+    crate::store::support::table::move_to_table(&node.data, 10);
+    let mut running = node.solo.start(node.open().unwrap()).unwrap();
+    running.run_to(BLOCKS).unwrap();
+    node.state = running.consensus.engine().chain_state().clone();
+    running.consensus.close().unwrap();
+    drop(running.reader);
     std::fs::remove_file(node.ledger()).unwrap();
     assert_eq!(faults(&node), "");
     let table = std::fs::read(node.data.join("blocks.redb")).unwrap();

@@ -1,11 +1,10 @@
 //! Tables as runs, and checkpoints in steps (`FORMATS.md` D-9, D-34).
 
 use crate::store::support::disk::Disk;
-use crate::store::support::solo::Stopped;
 use crate::store::support::{Chain, Choices, flatten};
 use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
 use std::path::Path;
-use timecoin_node::store::{Disks, Downgrade, Maintenance, Opened, Store, StoreFile};
+use timecoin_core::store::{Disks, Opened, Store};
 use timecoin_protocol::engine::{Journal, Ledger, Record};
 
 /// Adds a block to the model and to the layers.
@@ -45,34 +44,6 @@ fn a_ledger_of_version_10_gets_runs_and_their_version_and_answers_the_same_d_34(
     }
 }
 
-#[test]
-fn a_downgrade_leaves_plain_tables_with_all_rows_at_any_stage_of_the_merges_u_7() {
-    for checkpoints in [0, 1, 5, 14] {
-        let dir = tempfile::tempdir().unwrap();
-        let ledger = dir.path().join("ledger.redb");
-        let mut chain = Chain::new();
-        let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
-        for payments in [40, 40, 40, 1, 3, 0, 2, 1, 20, 2, 2, 1, 9, 1].into_iter().take(checkpoints) {
-            grow(&mut opened, &mut chain, payments);
-            opened.ledger.checkpoint().unwrap();
-        }
-        drop(opened);
-        for expected in [Downgrade::Done, Downgrade::Needless] {
-            assert_eq!(Maintenance::of(dir.path(), None).unwrap().downgrade(&chain.genesis).unwrap(), expected);
-            // Regression test: the file kept the room of both layouts.
-            let (before, after) =
-                Maintenance::of(dir.path(), None).unwrap().compact(StoreFile::Ledger).unwrap().unwrap();
-            assert!(before <= after + after / 4, "{before} bytes instead of {after}");
-            assert_eq!(layout(&ledger), (11, false));
-        }
-        let mut opened = Store::open(dir.path(), &chain.genesis).unwrap();
-        chain.assert_same(&opened.reader, &opened.ledger);
-        grow(&mut opened, &mut chain, 5);
-        opened.ledger.checkpoint().unwrap();
-        chain.assert_same(&opened.reader, &opened.ledger);
-    }
-}
-
 /// Small checkpoints follow large ones, so that merges last for many.
 #[test]
 #[ignore = "in the full tier"]
@@ -105,16 +76,6 @@ fn power_failures_during_merges_lose_and_revive_no_row_d_34() {
         }
         assert!((5..35).contains(&failures), "seed {seed}: {failures}");
     }
-}
-
-/// Regression test: `db migrate` called an empty ledger damaged, and `db repair` found nothing to repair.
-#[test]
-fn a_migration_leaves_an_empty_ledger_to_the_next_start_d_34() {
-    let node = Stopped::new();
-    std::fs::write(node.ledger(), "").unwrap();
-    Maintenance::of(&node.data, None).unwrap().migrate(&node.solo.genesis).unwrap();
-    assert_eq!(node.open().unwrap().state, node.state);
-    assert_eq!(layout(&node.ledger()), (12, true));
 }
 
 /// The checkpoint has thousands of rows in each table, so it takes many steps, and merges.

@@ -1,10 +1,10 @@
-//! Blocks in segments, and the migration to them (`FORMATS.md` D-26).
+//! Blocks in segments (`FORMATS.md` D-26).
 
 use crate::store::support::Choices;
 use crate::store::support::disk::{Disk, Folder};
 use crate::store::support::solo::{Running, Solo};
-use timecoin_node::driver::consensus::TurnError;
-use timecoin_node::store::{Disks, Store};
+use timecoin_core::driver::consensus::TurnError;
+use timecoin_core::store::{Disks, Store};
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::validator::Height;
 
@@ -53,17 +53,9 @@ fn change_of_rules(solo: &Solo) -> u64 {
 }
 
 #[test]
-fn a_directory_migrates_with_the_first_block_of_rule_set_3_and_not_before_u_7() {
-    let solo = Solo::new(5);
-    let change = change_of_rules(&solo);
-    for height in change - 2..=change {
-        let machine = stopped_at(&solo, height);
-        // A closing block may follow its parent at once.
-        let has_changed = machine.start(&solo).unwrap().reader.tip().0 >= change;
-        assert!(height == change - 1 || has_changed == (height == change), "{height}");
-        assert_eq!(machine.folder.0.lock().unwrap().len(), usize::from(has_changed));
-        assert!(if has_changed { machine.version() == 12 } else { machine.version() < 11 });
-    }
+fn the_blocks_of_the_first_rule_sets_go_to_segments_too_d_26() {
+    let machine = stopped_at(&Solo::new(5), 1);
+    assert_eq!((machine.folder.0.lock().unwrap().len(), machine.version()), (1, 12));
 }
 
 #[test]
@@ -81,13 +73,13 @@ fn the_first_block_of_rule_sets_4_and_5_raises_the_version_u_7() {
     assert!([12, 13, 14].iter().all(|version| versions.contains(version)));
 }
 
-/// Covers the migration, and the step from one segment to the next.
+/// Covers the rise of the version with rule set 4, and the step from one segment to the next.
 #[test]
 #[ignore = "in the full tier"]
 fn a_power_failure_at_any_write_loses_no_block_that_was_announced_d_26() {
     let solo = Solo::new(5);
     let mut luck = Choices(5);
-    for height in [change_of_rules(&solo) - 2, 1_022] {
+    for height in [change_of_rules(&solo) + 3, 1_022] {
         let stopped = stopped_at(&solo, height);
         let mut failures = 0;
         for (failing, operations) in (0..3).flat_map(|failing| (0..40).map(move |operations| (failing, operations))) {

@@ -4,7 +4,7 @@ use crate::store::support::solo::Stopped;
 use crate::store::support::{edit_database, flatten};
 use redb::{Database, ReadableDatabase, TableDefinition, TableHandle};
 use std::path::Path;
-use timecoin_node::store::{StoreError, StoreFile};
+use timecoin_core::store::{StoreError, StoreFile};
 use timecoin_protocol::engine::Ledger;
 
 const META: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("meta");
@@ -51,9 +51,7 @@ fn a_ledger_of_an_earlier_version_is_made_anew_from_the_blocks() {
 fn a_ledger_that_began_with_a_snapshot_is_not_dropped_for_its_version() {
     let node = Stopped::new();
     make_older(&node.ledger());
-    edit_database(&node.data.join("blocks.redb"), |transaction| {
-        drop(transaction.open_table(BLOCKS).unwrap().remove(1).unwrap())
-    });
+    node.edit_blocks(|transaction| drop(transaction.open_table(BLOCKS).unwrap().remove(1).unwrap()));
     let error = node.open().unwrap_err();
     assert!(matches!(error, StoreError::OtherVersion { file: StoreFile::Ledger, .. }), "{error}");
     edit_database(&node.ledger(), |transaction| assert!(transaction.delete_table(GONE).unwrap(), "it is as it was"));

@@ -4,8 +4,8 @@
 use crate::store::support::disk::Disk;
 use crate::store::support::solo::{Running, Solo, Told};
 use std::collections::BTreeMap;
-use timecoin_node::driver::consensus::TurnError;
-use timecoin_node::store::Disks;
+use timecoin_core::driver::consensus::TurnError;
+use timecoin_core::store::Disks;
 use timecoin_protocol::engine::Signing;
 use timecoin_protocol::wire::Vote;
 

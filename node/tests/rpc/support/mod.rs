@@ -6,11 +6,11 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tempfile::TempDir;
+use timecoin_core::config::RpcConfig;
+use timecoin_core::rpc::{Calls, RpcServer, serve};
+use timecoin_core::store::{JournalFile, LedgerStore, Store, SyncTimes};
+use timecoin_core::view::{Call, Outcome, PoolEntry, View, ViewEvent};
 use timecoin_harness::{http, socket};
-use timecoin_node::config::RpcConfig;
-use timecoin_node::rpc::{Calls, RpcServer, serve};
-use timecoin_node::store::{JournalFile, LedgerStore, Store, SyncTimes};
-use timecoin_node::view::{Call, Outcome, PoolEntry, View, ViewEvent};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock};
@@ -90,7 +90,7 @@ impl Node {
     }
 
     fn open(dir: TempDir, genesis: Arc<Genesis>) -> Self {
-        timecoin_node::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
+        timecoin_core::platform::allow_many_files(); // as `timed` does; a Mac begins with 256
         let opened = Store::open(&dir.path().join("data"), &genesis).unwrap();
         let (sender, calls) = mpsc::channel(64);
         let peer_id = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();

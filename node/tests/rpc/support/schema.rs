@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::sync::LazyLock;
 
-pub static DOCUMENT: LazyLock<Value> = LazyLock::new(timecoin_node::rpc::table::discover);
+pub static DOCUMENT: LazyLock<Value> = LazyLock::new(timecoin_core::rpc::table::discover);
 
 pub fn methods() -> impl Iterator<Item = &'static Value> {
     DOCUMENT["methods"].as_array().unwrap().iter()

@@ -98,7 +98,7 @@ async fn a_node_that_is_behind_says_so() {
 async fn a_rejected_payment_says_why_for_good() {
     let site = Site::new(Support::default()).await;
     let (txid, winner) = (Txid([5; 32]), Txid([6; 32]));
-    let outcome = timecoin_node::view::Outcome::new(Status::Rejected(RejectReason::Conflict(winner)));
+    let outcome = timecoin_core::view::Outcome::new(Status::Rejected(RejectReason::Conflict(winner)));
     site.node.view.payments().finish(txid, outcome);
     let (page, cause) = reason(&site, txid, "conflict").await;
     assert_eq!(cause["txid"], json!(winner));
@@ -111,7 +111,7 @@ async fn a_dropped_payment_is_not_shown_as_failed_unless_its_ancestor_lost_a_con
     let site = Site::new(Support::default()).await;
     let (txid, ancestor) = (Txid([5; 32]), Txid([6; 32]));
     let reject =
-        |txid, why| site.node.view.payments().finish(txid, timecoin_node::view::Outcome::new(Status::Rejected(why)));
+        |txid, why| site.node.view.payments().finish(txid, timecoin_core::view::Outcome::new(Status::Rejected(why)));
     reject(txid, RejectReason::Ancestor(ancestor));
     for (why, has_failed) in [(RejectReason::Evicted, false), (RejectReason::Conflict(Txid([7; 32])), true)] {
         reject(ancestor, why);

@@ -3,10 +3,10 @@
 use crate::support::genesis;
 use crate::web::site::check;
 use std::sync::Arc;
+use timecoin_core::config::WebConfig;
+use timecoin_core::node::NodeBuilder;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::http::{exchange, request};
-use timecoin_node::config::WebConfig;
-use timecoin_node::node::NodeBuilder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

@@ -2,10 +2,10 @@
 
 use crate::support::{COIN_UNITS, FEE_UNITS, address};
 use crate::web::site::{Site, check, get_with, visit_all};
+use timecoin_common::request::PaymentRequest;
 use timecoin_harness::WAIT_TIMEOUT;
 use timecoin_harness::html::{links, resolve};
 use timecoin_harness::http::{request, send};
-use timecoin_node::wallet::PaymentRequest;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::{Path, Status, Support};
 use timecoin_protocol::hash::Txid;

@@ -3,11 +3,11 @@
 use crate::support::{COIN_UNITS, FEE_UNITS, Node, certificate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use timecoin_core::config::WebConfig;
+use timecoin_core::view::{Call, Question};
+use timecoin_core::web::serve;
 use timecoin_harness::html::{links, resolve};
 use timecoin_harness::http::{Response, request, send};
-use timecoin_node::config::WebConfig;
-use timecoin_node::view::{Call, Question};
-use timecoin_node::web::serve;
 use timecoin_protocol::engine::Support;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::transaction::Transaction;

@@ -28,7 +28,7 @@ const BYTES_MIN: u64 = 16 * 1024;
 const LOSSY_BYTES: u64 = 64 * 1024;
 /// Largest window, in bytes. It fills 50 Mbit/s at a round trip of a second.
 const BYTES_MAX: u64 = 8 * 1024 * 1024;
-/// Number of answers that make up for a refusal. Releases up to 0.4.0 refuse requests that overlap (N-16).
+/// Number of answers that make up for a refusal. A peer may refuse requests beyond its quota (N-16).
 const ANSWERS_PER_REFUSAL: u64 = 8;
 
 /// The requests in flight to one peer, and their limit. An *item* is a block, or a piece of a snapshot.
@@ -162,6 +162,22 @@ impl Window {
 mod tests {
     use super::*;
     use alloc::collections::VecDeque;
+
+    #[test]
+    fn a_refusal_allows_one_request_less_until_enough_answers_have_come_n_16() {
+        let mut window = Window::new(2);
+        let answer = |window: &mut Window, ticket| window.note_answer(ticket, 1, 100, Time(1));
+        let first = window.begin(1, Time(0));
+        answer(&mut window, first);
+        let [mut open, refused] = [(); 2].map(|()| window.begin(1, Time(0)));
+        assert!(window.note_failure(refused), "the overlap excuses the peer");
+        for _ in 0..ANSWERS_PER_REFUSAL {
+            assert!(!window.has_room());
+            answer(&mut window, open);
+            open = window.begin(1, Time(0));
+        }
+        assert!(window.has_room());
+    }
 
     /// Downloads for five minutes. Returns the percentage of the line that was used, and the longest time for an answer.
     fn download(bytes_per_ms: u64, round_trip_ms: u64, item_bytes: u64) -> (u64, u64) {

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use timecoin_node::rpc::bounds::{HEADERS_MAX, HISTORY_LIMIT_MAX, UNSPENT_LIMIT_MAX, WAIT_MS_MAX};
+use timecoin_core::rpc::bounds::{HEADERS_MAX, HISTORY_LIMIT_MAX, UNSPENT_LIMIT_MAX, WAIT_MS_MAX};
 use timecoin_protocol::hash::Txid;
 use tokio::io::AsyncWriteExt as _;
 

@@ -25,7 +25,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use timecoin_node::platform::allow_many_files;
+use timecoin_core::platform::allow_many_files;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::hash::Txid;

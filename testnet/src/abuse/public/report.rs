@@ -5,7 +5,7 @@ use crate::load::Latency;
 use comfy_table::{Table, presets::UTF8_BORDERS_ONLY};
 use serde::Serialize;
 use std::fmt;
-use timecoin_node::rpc::bounds::PUBLIC_MEMORY_BYTES_MAX;
+use timecoin_core::rpc::bounds::PUBLIC_MEMORY_BYTES_MAX;
 
 /// Measurements at the attacked node during one flood.
 #[derive(Clone, Debug, Default, Serialize)]

@@ -4,7 +4,7 @@ use super::{Checked, Checks};
 use crate::sim::node::Node;
 use crate::sim::report::Invariant;
 use std::collections::BTreeSet;
-use timecoin_node::bounds::{
+use timecoin_core::bounds::{
     BLOCKS_CACHED_MAX, CHECKPOINT_LAYERS, CHECKPOINT_ROWS, COMPACT_BLOCKS, COMPACT_BYTES, DRIVER_INPUTS_MAX,
     REQUESTS_PER_PEER_MAX,
 };

@@ -4,7 +4,7 @@ use super::Node;
 use crate::sim::disk::{Disk, FileName};
 use crate::sim::workbench::Done;
 use std::sync::Arc;
-use timecoin_node::store::{Disks, Opened, Store, StoreError};
+use timecoin_core::store::{Disks, Opened, Store, StoreError};
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::engine::{Config, Engine, Journal, Record};
 use timecoin_protocol::keys::SecretKey;

@@ -9,7 +9,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
-use timecoin_node::network::ShortIds;
+use timecoin_core::network::ShortIds;
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::codec::{encode, encoded_len};
 use timecoin_protocol::engine::{GossipTag, Input, PeerTag, RequestId, Source};

@@ -7,7 +7,7 @@ use crate::sim::network::Cut;
 use crate::sim::node::LocalClock;
 use crate::sim::report::Fault;
 use std::collections::BTreeSet;
-use timecoin_node::driver::consensus::TurnError;
+use timecoin_core::driver::consensus::TurnError;
 use timecoin_protocol::engine::Time;
 
 /// Maximum downtime after a crash, in milliseconds.

@@ -5,7 +5,7 @@ use super::{Happening, World};
 use crate::sim::report::Fault;
 use std::rc::Rc;
 use std::sync::Arc;
-use timecoin_node::bounds::REQUESTS_PER_PEER_MAX;
+use timecoin_core::bounds::REQUESTS_PER_PEER_MAX;
 use timecoin_protocol::block::Proposal;
 use timecoin_protocol::engine::{Destination, GossipTag, Input, PeerTag, ReplyTag, RequestId, Source, Time};
 use timecoin_protocol::keys::Verified;

@@ -6,7 +6,7 @@ use crate::sim::disk::{FileName, Loss};
 use crate::sim::node::{History, Node, Tidied};
 use crate::sim::report::{Fault, Invariant};
 use crate::sim::trace::short;
-use timecoin_node::bounds::{DRIVER_INPUTS_MAX, TURN_INPUTS_MAX};
+use timecoin_core::bounds::{DRIVER_INPUTS_MAX, TURN_INPUTS_MAX};
 use timecoin_protocol::engine::{Effect, Event, Input, Signing, Status, Time};
 
 /// Duration of a turn without disk time, in microseconds.

@@ -22,7 +22,6 @@ use crate::chain::ids::IdUse;
 use crate::chain::sending::{defeats, is_cancellation};
 use crate::keys::{IdKey, PUBLISHED, has_id_coin, id_coins};
 use crate::locks::locked;
-use crate::networks::RELAUNCH_SEPARATOR;
 use crate::payments::journal::{IdPayment, Open, Record, doubt_topic};
 use crate::payments::order::Kind;
 use crate::safeguard::{Safeguard, is_removed};
@@ -31,6 +30,7 @@ use crate::{Error, Order, Paid, Remedy};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
+use timecoin_common::networks::RELAUNCH_SEPARATOR;
 use timecoin_protocol::rules::RuleSet;
 use timecoin_protocol::transaction::{OutPoint, TransactionBody};
 
@@ -129,7 +129,7 @@ impl Wallet {
         if view.info.rules.set < RuleSet::IDS.number() {
             return Ok(known);
         }
-        let is_published = spends?.iter().flatten().any(|spend| spend.status.is_final());
+        let is_published = spends.iter().flatten().any(|spend| spend.status.is_final());
         Ok(self.reach(if is_published { Regime::Coins } else { Regime::Both }))
     }
 

@@ -5,7 +5,7 @@ use libp2p::{Multiaddr, PeerId};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Returns whether an address refers to the local machine.
-pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
+pub fn is_loopback(address: &Multiaddr) -> bool {
     address.iter().any(|part| match part {
         Protocol::Ip4(ip) => ip.is_loopback(),
         Protocol::Ip6(ip) => ip.to_canonical().is_loopback(),
@@ -87,7 +87,7 @@ pub(crate) fn why_undialable(address: &Multiaddr) -> Option<&'static str> {
 }
 
 /// Splits the trailing `/p2p/<peer id>` off an address.
-pub(crate) fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) {
+pub fn split_peer(mut address: Multiaddr) -> (Multiaddr, Option<PeerId>) {
     let peer = match address.iter().last() {
         Some(Protocol::P2p(peer)) => Some(peer),
         _ => None,

@@ -10,9 +10,11 @@ mod kinds;
 mod own;
 
 pub(super) use backoff::Backoff;
-pub(crate) use kinds::{is_circuit, is_loopback, split_circuit, split_peer, why_undialable};
+pub(crate) use kinds::{is_circuit, split_circuit, why_undialable};
 pub(super) use kinds::{is_link_local, is_private, is_quic, subnet};
-pub(crate) use own::{LocalAddresses, Reach};
+pub use kinds::{is_loopback, split_peer};
+pub use own::LocalAddresses;
+pub(crate) use own::Reach;
 
 use crate::bounds::{KNOWN_PEERS_MAX, REDIALS_MAX};
 use backoff::PeerBackoff;

@@ -34,7 +34,7 @@ pub(crate) enum Reach {
 
 /// This node's own addresses: those it listens on, and those that peers see.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LocalAddresses {
+pub struct LocalAddresses {
     /// The addresses of this machine's interfaces that the node listens on.
     listening: Vec<Multiaddr>,
     /// The operator's replacement for all other addresses.
@@ -81,7 +81,7 @@ impl LocalAddresses {
 
     /// Returns the addresses to give to other operators, the best first. Those of a hidden node are
     /// for its sentries.
-    pub(crate) fn to_share(&self) -> Vec<Multiaddr> {
+    pub fn to_share(&self) -> Vec<Multiaddr> {
         let mut all = if self.is_hidden() { self.listening.clone() } else { self.direct() };
         all.sort_by_key(|address| (is_loopback(address), is_private(address) != self.is_hidden()));
         all
@@ -241,7 +241,7 @@ impl LocalAddresses {
     }
 
     /// Returns whether a newcomer believes a bootstrap address from the peer at `source` (N-44).
-    pub(crate) fn believes_bootstrap(source: &Multiaddr, address: &Multiaddr) -> bool {
+    pub fn believes_bootstrap(source: &Multiaddr, address: &Multiaddr) -> bool {
         let Some(peer) = split_peer(address.clone()).1 else { return false };
         // Judge `address` as a new node would that is on the public internet and knows only `source`. Such a node
         // believes a private address only if `source` is an IP address in the same private range. A DNS name does not

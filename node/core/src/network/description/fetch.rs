@@ -28,7 +28,8 @@ const HANDSHAKE_TIMEOUTS: [&str; 2] = ["Timeout has been reached", "remote timed
 
 /// The reason why a peer has not delivered a description.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FetchError {
+#[expect(missing_docs, reason = "each message describes its variant")]
+pub enum FetchError {
     #[error("cannot connect to it as a peer: {0}")]
     Unreachable(String),
     #[error("it offers no description; it runs an earlier release, or is not a TimeCoin node")]
@@ -47,7 +48,7 @@ pub(crate) enum FetchError {
 
 impl FetchError {
     /// Returns whether a crowd at the peer could be the cause, so that another try may succeed.
-    pub(crate) fn may_pass(&self) -> bool {
+    pub fn may_pass(&self) -> bool {
         let is_timeout = |reason: &str| HANDSHAKE_TIMEOUTS.iter().any(|words| reason.contains(words));
         matches!(self, Self::Refused(_) | Self::Silent)
             || matches!(self, Self::Unreachable(reason) if is_timeout(reason))
@@ -67,11 +68,11 @@ impl From<DialError> for FetchError {
 }
 
 /// A peer and the encoded description that it has sent, or the reason why there is none.
-pub(crate) type Outcome = Result<(PeerId, Vec<u8>), FetchError>;
+pub type Outcome = Result<(PeerId, Vec<u8>), FetchError>;
 
 /// Asks the peer at `address`, or all that a `/dnsaddr` name lists, since any of those may be dead or on an earlier
 /// network. Returns each outcome with its peer's address.
-pub(crate) async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, Outcome)> {
+pub async fn fetch_descriptions(address: &Multiaddr) -> Vec<(Multiaddr, Outcome)> {
     let ask = async |address: Multiaddr| {
         let outcome = Box::pin(fetch_description(&address)).await;
         (address, outcome)

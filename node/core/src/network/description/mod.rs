@@ -4,7 +4,7 @@
 
 mod fetch;
 
-pub(crate) use fetch::{FetchError, Outcome, fetch_descriptions};
+pub use fetch::{FetchError, Outcome, fetch_descriptions};
 
 use super::names::DESCRIPTION;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

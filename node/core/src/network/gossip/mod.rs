@@ -12,7 +12,7 @@ mod short_ids;
 mod verdicts;
 mod votes;
 
-pub use bundle::Bundle;
+pub(crate) use bundle::Bundle;
 pub(crate) use bytes::GossipBytes;
 pub(crate) use dropped::DroppedVotes;
 pub(super) use notes::Note;

@@ -133,7 +133,7 @@ impl PeerManager {
         peer.agent = info
             .agent_version
             .chars()
-            .filter(|char| !timecoin_client::text::is_steering(*char))
+            .filter(|char| !timecoin_common::text::is_steering(*char))
             .take(AGENT_CHARS_MAX)
             .collect();
         self.config.peer_rules.identified(id, &self.version, &info.protocols);

@@ -63,7 +63,7 @@ pub(crate) use position::{Position, Reception, Sources};
 pub(crate) use profiles::PeerProfiles;
 pub(super) use quota::is_download;
 pub(crate) use rules::Listing;
-pub use rules::PeerRules;
+pub(crate) use rules::PeerRules;
 pub(crate) use slots::full_text;
 
 use super::Counters;

@@ -24,7 +24,7 @@ pub(in crate::network) type Order = Box<dyn FnOnce(&mut PeerManager, Instant) + 
 
 /// The reason a change to the peers failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PeerError {
+pub enum PeerError {
     #[error("this node's network is not running")]
     NoNetwork,
     #[error("the network task is busy")]
@@ -59,14 +59,14 @@ pub(crate) struct PeerState {
 
 /// The operator's additions and bans, for a node that restarts within its process.
 #[derive(Debug)]
-pub(crate) struct PeerChanges {
+pub struct PeerChanges {
     added: Vec<(PeerId, Multiaddr)>,
     bans: Vec<(PeerId, Ban)>,
 }
 
 /// A handle for changing the peers of a running node. Calls fail until a behaviour has opened it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PeerControl(Arc<OnceLock<mpsc::Sender<Order>>>);
+pub struct PeerControl(Arc<OnceLock<mpsc::Sender<Order>>>);
 
 impl PeerControl {
     /// Returns the queue of orders. Only the first caller receives any.
@@ -103,12 +103,12 @@ impl PeerControl {
     }
 
     /// Returns the operator's additions and bans.
-    pub(crate) async fn changes(&self) -> Result<PeerChanges, PeerError> {
+    pub async fn changes(&self) -> Result<PeerChanges, PeerError> {
         self.ask(|manager, _| manager.changes()).await
     }
 
     /// Repeats the additions and bans of the node's previous run.
-    pub(crate) async fn restore(&self, changes: PeerChanges) -> Result<(), PeerError> {
+    pub async fn restore(&self, changes: PeerChanges) -> Result<(), PeerError> {
         self.ask(move |manager, now| manager.restore(changes, now)).await
     }
 

@@ -8,7 +8,7 @@ mod transfers;
 pub(crate) use transfers::Transfers;
 
 use super::config::NetworkConfig;
-use super::names::{FEATURES, LINK_STATE, network_name, request_protocol};
+use super::names::{LINK_STATE, network_name, request_protocol};
 use super::peers::{PeerManager, is_download};
 use super::{Counters, Event, InboundId, OutboundId, RequestFailure, RequestKind};
 use crate::bounds::REQUEST_STREAMS_MAX;
@@ -38,8 +38,8 @@ type Exchange = request_response::Event<Question, Answer>;
 pub(super) fn request_response(config: &NetworkConfig, profile: Option<libp2p::StreamProtocol>) -> RequestResponse {
     let genesis = &config.genesis_hash;
     // Peers learn our optional features from identify, which lists every inbound protocol. So register the name of each
-    // feature as a further inbound name of the request protocol (U-4, N-37, N-42, N-47).
-    let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain(FEATURES).chain([LINK_STATE]);
+    // feature as a further inbound name of the request protocol (U-4, N-46, N-47).
+    let names = config.peer_rules.protocols(&network_name(genesis)).into_iter().chain([LINK_STATE]);
     let aliases = names.chain(profile).map(|name| (name, ProtocolSupport::Inbound));
     let config = request_response::Config::default()
         // This is only an upper bound for large answers. The codec ends a request much earlier if it stalls.

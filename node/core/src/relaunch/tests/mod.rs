@@ -292,7 +292,7 @@ fn an_id_is_carried_once_and_is_nobodys_balance_l_14() {
     let survivor = survivor.heard(Prepare, &again, QUORUM);
 
     // The file has such an export as it was first written. It is never rewritten.
-    let stored = include_bytes!("../../../tests/data/ids.export");
+    let stored = include_bytes!("../../../../tests/data/ids.export");
     let read = Export::read(&stored[..], "export".as_ref(), |_| Ok(())).unwrap().unwrap();
     assert_eq!(BTreeSet::from_iter(read.bodies.into_keys()), ids(&[&won, &lost, &again]));
     // Variant 6 of the pieces, which 0.7.0 refuses.

@@ -94,7 +94,7 @@ pub enum Filter {
 impl Filter {
     /// Returns the subjects to route, or `None` if the subscription reads all events. No event
     /// has more than one of them.
-    pub fn subjects(&self) -> Option<Vec<Subject>> {
+    pub(crate) fn subjects(&self) -> Option<Vec<Subject>> {
         match self {
             Self::Blocks => Some(vec![Subject::Blocks]),
             Self::Address(owner) => Some(vec![Subject::Address(*owner)]),

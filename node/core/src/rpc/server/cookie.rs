@@ -9,7 +9,7 @@ use std::io::{Error, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 /// User name for cookie authentication, as in Bitcoin.
-pub const COOKIE_USER: &str = "__cookie__";
+pub(crate) const COOKIE_USER: &str = "__cookie__";
 
 /// Number of random bytes in a generated password.
 const PASSWORD_BYTES: usize = 32;

@@ -5,7 +5,7 @@ use base64::engine::{DecodePaddingMode, Engine as _, GeneralPurpose, GeneralPurp
 use std::fmt;
 use std::io::{Error, ErrorKind};
 use std::path::Path;
-use timecoin_client::text::read_text;
+use timecoin_common::text::read_text;
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,

@@ -1,4 +1,4 @@
-//! The JavaScript package with its wallet page, which are part of the program. The public endpoint
+//! The JavaScript package with its wallet page. The public endpoint
 //! serves them as a directory, so the keys' origin is never that of the explorer.
 
 use super::encoding::{GZIP, accepts, gzip, lists};
@@ -12,41 +12,45 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use flate2::Compression;
 use serde_json::json;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::trust::Checkpoint;
 
-macro_rules! embedded {
-    ($($path:literal),* $(,)?) => {
-        &[$((concat!("/", $path), include_bytes!(concat!("../../../client/js/", $path)))),*]
-    };
+/// Files by the paths of their URLs.
+type Contents = &'static [(&'static str, &'static [u8])];
+
+/// The JavaScript package and its pages, which the crate above this one embeds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct WalletPages {
+    /// All files.
+    pub plain: Contents,
+    /// Copies with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
+    pub brotli: Contents,
 }
 
-const EMBEDDED: &[(&str, &[u8])] = embedded![
-    "timecoin.wasm",
-    "src/browser.js",
-    "wallet/checkout.html",
-    "wallet/checkout.js",
-    "wallet/icon.svg",
-    "wallet/index.html",
-    "wallet/pages.wasm",
-    "wallet/style.css",
-    "wallet/wallet.js",
-];
+static PAGES: OnceLock<WalletPages> = OnceLock::new();
 
-/// Copies with Brotli, which is too slow to apply at run time. Browsers accept it only over HTTPS.
-const BROTLI: &[(&str, &[u8])] = embedded!["wallet/pages.wasm.br", "wallet/wallet.js.br"];
+impl WalletPages {
+    /// Makes all nodes of this process serve these pages. It must precede the first request for one.
+    pub fn serve(self) {
+        let _ = PAGES.set(self);
+    }
+
+    fn served() -> Self {
+        *PAGES.get_or_init(Self::default)
+    }
+}
 
 /// A hash of all files. `/wallet/VERSION/` holds them a second time, for browsers to keep.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let mut hasher = blake3::Hasher::new();
-    EMBEDDED.iter().for_each(|(_, content)| _ = hasher.update(blake3::hash(content).as_bytes()));
+    WalletPages::served().plain.iter().for_each(|(_, content)| _ = hasher.update(blake3::hash(content).as_bytes()));
     format!("{:.16}", hasher.finalize().to_hex())
 });
 
 /// The files, compressed at the first request.
 static FILES: LazyLock<Vec<File>> =
-    LazyLock::new(|| EMBEDDED.iter().map(|(path, content)| File::embedded(path, content)).collect());
+    LazyLock::new(|| WalletPages::served().plain.iter().map(|(path, content)| File::embedded(path, content)).collect());
 
 /// The file that tells the pages their network.
 const SETTINGS: &str = "/wallet/network.json";
@@ -83,7 +87,7 @@ impl File {
     fn embedded(path: &'static str, content: &'static [u8]) -> Self {
         let plain = if path.ends_with(".html") { with_versioned_links(content).into() } else { content.into() };
         let mut file = Self::new(path, plain);
-        let brotli = BROTLI.iter().find(|(copy, _)| copy.strip_suffix(".br") == Some(path));
+        let brotli = WalletPages::served().brotli.iter().find(|(copy, _)| copy.strip_suffix(".br") == Some(path));
         file.encodings.extend(brotli.map(|(_, compressed)| ("br", Bytes::from_static(compressed))));
         file.encodings.extend(gzip(&file.plain, Compression::best()).map(|compressed| (GZIP, compressed.into())));
         file
@@ -96,7 +100,7 @@ impl File {
         }
         let versioned = path.strip_prefix("/wallet/").and_then(|rest| rest.strip_prefix(VERSION.as_str()));
         let path = if path == "/wallet/" { "/wallet/index.html" } else { versioned.unwrap_or(path) };
-        let at = EMBEDDED.iter().position(|(known, _)| *known == path)?;
+        let at = WalletPages::served().plain.iter().position(|(known, _)| *known == path)?;
         // The compression must not hold up other clients.
         let file = tokio::task::spawn_blocking(move || FILES.get(at).cloned()).await.ok()??;
         Some(Self { is_immutable: versioned.is_some(), ..file })

@@ -16,8 +16,8 @@ mod sink;
 mod subscriber;
 mod websocket;
 
-pub use cookie::COOKIE_USER;
-pub use credentials::Credentials;
+pub(crate) use credentials::Credentials;
+pub use files::WalletPages;
 
 use super::bounds::{CONNECTIONS_MAX, PUBLIC_POINTS_PER_SECOND, UNREAD_BYTES_MAX};
 use super::calls::Calls;

@@ -23,7 +23,7 @@ impl Check {
     }
 
     /// Creates a warning, which leaves the node ready.
-    pub fn degraded(text: impl Into<String>) -> Self {
+    pub(crate) fn degraded(text: impl Into<String>) -> Self {
         Self { outcome: CheckStatus::Degraded, text: text.into() }
     }
 }

@@ -9,7 +9,7 @@ use std::cell::OnceCell;
 
 /// A place that shows a condition while it does not pass. Probes and metrics show all conditions, and are not listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub enum Place {
     /// The `warnings` of `getblockchaininfo`, which strangers can read. Its checks must not wait for a disk.
     ChainInfo,
     /// The explorer's first page, which strangers can read too. Its checks must not wait for a disk.

@@ -42,7 +42,7 @@ pub(super) struct Facts {
 ///
 /// RPC, pages and the public `/readyz` show it, so it names no address or path. It rests on the checks of
 /// [`Report`](super::Report): a node that is ready is current.
-pub(crate) fn why_not_current(view: &View) -> Option<String> {
+pub fn why_not_current(view: &View) -> Option<String> {
     Facts::of(view).why_not_current()
 }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use timecoin_protocol::validator::Height;
 
 /// Returns how far back unbroken blocks reach that begin at `first`, as the predicate of a sentence.
-pub(crate) fn reach_text(first: Height, first_ms: u64) -> String {
+pub fn reach_text(first: Height, first_ms: u64) -> String {
     let span = span_text(date().millis().saturating_sub(first_ms));
     if first <= Height(1) {
         return format!("reach back {span}, to the start of the network");

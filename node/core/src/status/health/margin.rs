@@ -94,7 +94,7 @@ pub(super) fn check(view: &View) -> Option<Check> {
 }
 
 /// Returns the text of the check `margin` unless it passes. Does not read the disk.
-pub(crate) fn margin_warning(view: &View) -> Option<String> {
+pub fn margin_warning(view: &View) -> Option<String> {
     check(view).filter(|check| check.outcome != CheckStatus::Passed).map(|check| check.text)
 }
 

@@ -11,10 +11,12 @@ mod margin;
 mod role;
 mod storage;
 
-pub(crate) use conditions::Place;
-pub(crate) use following::{halt_warning, why_not_current};
-pub(crate) use history::reach_text;
-pub(crate) use margin::{Margin, margin_warning};
+pub use conditions::Place;
+pub(crate) use following::halt_warning;
+pub use following::why_not_current;
+pub use history::reach_text;
+pub(crate) use margin::Margin;
+pub use margin::margin_warning;
 pub(crate) use storage::{read_data, start_obstacle};
 
 use crate::view::View;
@@ -75,13 +77,15 @@ impl Report {
 }
 
 /// A condition that does not pass.
-pub(crate) struct Problem {
+pub struct Problem {
     condition: &'static Condition,
-    pub(crate) text: String,
+    /// The cause and the remedy, for the operator.
+    pub text: String,
 }
 
 impl Problem {
-    pub(crate) const fn name(&self) -> &'static str {
+    /// Returns the name of the condition.
+    pub const fn name(&self) -> &'static str {
         self.condition.name
     }
 
@@ -100,7 +104,7 @@ impl Problem {
 }
 
 /// Returns the problems that `place` shows. Only the checks for that place run.
-pub(crate) fn problems(view: &View, place: Place) -> Vec<Problem> {
+pub fn problems(view: &View, place: Place) -> Vec<Problem> {
     let subject = Subject::new(view);
     let problem = |condition: &'static Condition| {
         let Check { outcome, text } = (condition.check)(&subject)?;

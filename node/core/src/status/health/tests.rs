@@ -285,7 +285,7 @@ fn the_status_shows_each_condition_that_its_first_sentence_does_not_tell() {
 
 #[test]
 fn the_manual_describes_each_condition() {
-    let manual = include_str!("../../../docs/HEALTH.md");
+    let manual = include_str!("../../../../docs/HEALTH.md");
     for row in CONDITIONS {
         assert!(manual.contains(&format!("\n| `{}` |", row.name)), "{}", row.name);
     }

@@ -194,7 +194,7 @@ impl<'a> ValidatorStatuses<'a> {
     }
 
     /// Returns the expected weight of a key in the epoch after the next, or 0 for a seat.
-    pub fn later_weight(&self, key: &PublicKey) -> Weight {
+    pub(crate) fn later_weight(&self, key: &PublicKey) -> Weight {
         if self.later.is_empty() { real_weight(&self.next, key) } else { self.later.weight_of(key) }
     }
 
@@ -204,12 +204,12 @@ impl<'a> ValidatorStatuses<'a> {
     }
 
     /// Returns the bond to exceed, if all places for keys with weight are taken.
-    pub fn last_bond(&self) -> Option<Weight> {
+    pub(crate) fn last_bond(&self) -> Option<Weight> {
         self.last_rank.map(|(Reverse(bond), _)| bond)
     }
 
     /// Returns the bond with which `key` keeps a vote once all others that have weight have their full vote.
-    pub fn lasting_bond(&self, key: &PublicKey) -> Weight {
+    pub(crate) fn lasting_bond(&self, key: &PublicKey) -> Weight {
         let others: u64 = self.counted.iter().filter(|other| *other != key).map(|other| self.bond(other).0).sum();
         Weight(others.div_ceil(VALIDATOR_SHARE_DIVISOR - 1))
     }

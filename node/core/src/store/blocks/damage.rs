@@ -3,14 +3,14 @@
 use super::Heights;
 use crate::store::StoreError;
 use crate::store::directory::{failed, remove};
-use crate::wallet::sync_directory;
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use timecoin_common::platform::sync_directory;
 
 /// File in the data directory that keeps the list over restarts. Without it, damage is found again
 /// at the next read.
-pub(crate) const DAMAGE_FILE: &str = "blocks.damaged";
+pub const DAMAGE_FILE: &str = "blocks.damaged";
 
 /// Returns the saved list.
 pub fn load(dir: &Path) -> Heights {

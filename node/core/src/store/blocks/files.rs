@@ -271,7 +271,7 @@ impl BlockFiles {
     }
 
     /// Sends all further blocks to segments. Stored ones stay, so this is one small transaction.
-    pub fn migrate(&self) -> Result<(), StoreError> {
+    pub(crate) fn migrate(&self) -> Result<(), StoreError> {
         self.raise_to(BLOCKS_VERSION_SEGMENTS)
     }
 
@@ -295,7 +295,7 @@ impl BlockFiles {
             Ok(transaction.commit()?)
         })?;
         if self.version.fetch_max(version, Ordering::AcqRel) < BLOCKS_VERSION_SEGMENTS {
-            tracing::info!(version, "new blocks are stored in blocks/, which older programs cannot read");
+            tracing::info!("new blocks are stored in blocks/");
         }
         Ok(())
     }

@@ -4,7 +4,6 @@ use super::segment::SEGMENT_BLOCKS;
 use crate::store::directory::failed;
 use crate::store::watched_files::SEGMENTS_HELD;
 use crate::store::{DirectoryLock, StoreError};
-use crate::wallet::{create_private_directory, directory_of, sync_directory};
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 use std::collections::BTreeSet;
@@ -13,9 +12,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use timecoin_common::files::directory_of;
+use timecoin_common::platform::{create_private_directory, sync_directory};
 
 /// Subdirectory of the data directory with the segments.
-pub(crate) const FOLDER: &str = "blocks";
+pub const FOLDER: &str = "blocks";
 /// File extension of segments.
 const SUFFIX: &str = ".blocks";
 
@@ -58,7 +59,7 @@ pub(crate) fn name_of(number: u64) -> PathBuf {
 
 /// Returns the paths of the segments of a data directory, in ascending order. Their folder may be a
 /// disk with other files.
-pub(crate) fn segment_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+pub fn segment_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let mut numbers = InDirectory::new(dir).numbers().map_err(failed("list", &dir.join(FOLDER)))?;
     numbers.sort_unstable();
     Ok(numbers.into_iter().map(|number| dir.join(name_of(number))).collect())

@@ -1,8 +1,7 @@
 //! The committed blocks (`FORMATS.md` D-3, D-26).
 //!
-//! [`BlockFiles`] stores blocks: in the `table` of `blocks.redb` at first, and in `segments` once
-//! the directory has migrated. [`BlockStore`] decides which of them readers see, caches the latest
-//! ones, and lists the damaged ones.
+//! [`BlockFiles`] stores blocks: a node writes them to `segments`, and also reads those in the `table` of
+//! `blocks.redb`. [`BlockStore`] decides which of them readers see, caches the latest ones, and lists the damaged ones.
 
 pub(super) mod damage;
 mod files;
@@ -13,7 +12,8 @@ pub(super) mod segment;
 pub(super) mod segments;
 pub(super) mod table;
 
-pub use files::{BlockFiles, Signer, Written};
+pub use files::Signer;
+pub(crate) use files::{BlockFiles, Written};
 pub use heights::Heights;
 
 use super::StoreError;

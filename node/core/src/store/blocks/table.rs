@@ -1,4 +1,4 @@
-//! The table in `blocks.redb`, which takes all blocks until the directory has migrated (D-26).
+//! The table in `blocks.redb`, which has the block of a snapshot, and all blocks from before the migration (D-26).
 
 use crate::store::database::durable_write;
 use crate::store::database::schema::{BLOCKS_VERSION_RULES_1, META, raise_version, write_network};

@@ -47,7 +47,7 @@ impl Header {
     }
 
     /// Returns this header with the other commit as the primary one.
-    pub const fn swapped(mut self) -> Self {
+    pub(crate) const fn swapped(mut self) -> Self {
         self.0[FLAGS] ^= SECOND_IS_PRIMARY;
         self
     }

@@ -1,6 +1,6 @@
 //! Database layout versions (`FORMATS.md`, "Versions").
 //!
-//! No start converts a file. A new layout gets a higher version, and the program goes on reading the earlier ones. A
+//! No start rewrites a file. A new layout gets a higher version, and the program goes on reading the earlier ones. A
 //! file's version is raised in place, at the latest when it first holds something that older programs would misread.
 //! Below a file's first supported version, blocks are refused, and a ledger is rebuilt if all blocks are stored.
 
@@ -12,8 +12,6 @@ use timecoin_protocol::rules::RuleSet;
 
 /// Highest version of `blocks.redb`: blocks may spend id coins (U-7).
 pub(crate) const BLOCKS_VERSION: u32 = 14;
-/// Highest version of `blocks.redb` that the last release opens.
-pub(crate) const BLOCKS_VERSION_LAST_RELEASE: u32 = 13;
 /// Version of `blocks.redb` from which new blocks go to the segments in `blocks/` (D-26).
 pub(crate) const BLOCKS_VERSION_SEGMENTS: u32 = 12;
 /// Version of `blocks.redb` under rule set 1. It rises with each later set, so that older programs
@@ -22,8 +20,6 @@ pub(crate) const BLOCKS_VERSION_RULES_1: u32 = 9;
 const _: () = assert!(BLOCKS_VERSION == BLOCKS_VERSION_RULES_1 + RuleSet::NEWEST.number());
 /// Highest version of `ledger.redb`: its large tables are packed runs (D-34).
 pub(crate) const LEDGER_VERSION: u32 = 12;
-/// Highest version of a `ledger.redb` that has only plain tables, which is that of the last release (U-7).
-pub(crate) const LEDGER_VERSION_PLAIN: u32 = 11;
 /// Lowest version of a `ledger.redb` whose tables serve as the oldest runs.
 const LEDGER_VERSION_MIN: u32 = 10;
 /// Layout version of journals and vote histories.

@@ -67,7 +67,7 @@ pub struct HistoryAt {
 
 impl HistoryAt {
     /// Returns the place of the file that holds this history now, which differs after a rescue (D-32).
-    pub(crate) fn current(&self) -> Self {
+    pub fn current(&self) -> Self {
         Self { path: super::open_history::current_history(&self.path), key: self.key }
     }
 }

@@ -7,12 +7,12 @@ use crate::platform::with_suffix;
 use crate::store::database::Scratch;
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
-use crate::wallet::{PrivateFileError, directory_of, read_private};
 use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Write};
 use std::path::Path;
+use timecoin_common::files::{PrivateFileError, directory_of, read_private};
 use timecoin_protocol::engine::{Cause, Suspension};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
@@ -74,7 +74,7 @@ pub fn show_history(at: &HistoryAt) -> Result<Option<HistorySummary>, StoreError
 }
 
 /// Returns the head of any key's history without changing the file, if it can be read.
-pub(crate) fn peek_history(path: &Path) -> Option<HistoryHead> {
+pub fn peek_history(path: &Path) -> Option<HistoryHead> {
     peek(&current_history(path)).ok()??.head?.history().cloned()
 }
 
@@ -247,7 +247,7 @@ pub(in crate::store) fn lock_file(path: &Path) -> Result<File, StoreError> {
 /// Syncs a new file's directory, so that its name survives a power failure.
 pub(in crate::store) fn sync_parent(path: &Path) -> Result<(), StoreError> {
     let directory = directory_of(path);
-    let synced = crate::wallet::sync_directory(directory);
+    let synced = timecoin_common::platform::sync_directory(directory);
     synced.map_err(|source| failed("sync the directory", directory, source))
 }
 

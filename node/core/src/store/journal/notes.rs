@@ -12,12 +12,12 @@ use crate::store::StoreError;
 use crate::store::directory::create_durably;
 use crate::store::file_lock::FileLock;
 use crate::store::open_file::id_at;
-use crate::wallet::directory_of;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, TryLockError};
 use std::io::{Seek, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use timecoin_common::files::directory_of;
 use timecoin_protocol::address::NetworkKind;
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::keys::PublicKey;
@@ -51,7 +51,7 @@ pub(in crate::store) struct Note {
 
 /// The files with the notes of one key and network.
 #[derive(Debug)]
-pub(crate) struct Notes {
+pub struct Notes {
     pub(in crate::store) key: PublicKey,
     pub(in crate::store) network: GenesisHash,
     /// The data directory.
@@ -64,7 +64,7 @@ pub(crate) struct Notes {
 
 impl Notes {
     /// Returns the directories in which this machine may have notes for a `kind` of network.
-    pub(crate) fn directories(kind: NetworkKind) -> Vec<PathBuf> {
+    pub fn directories(kind: NetworkKind) -> Vec<PathBuf> {
         if kind == NetworkKind::Devnet {
             return Vec::new();
         }
@@ -73,7 +73,7 @@ impl Notes {
     }
 
     /// Returns the notes in the data directory `dir` and in the machine's `directories`.
-    pub(crate) fn of(key: PublicKey, network: GenesisHash, dir: &Path, directories: &[PathBuf]) -> Self {
+    pub fn of(key: PublicKey, network: GenesisHash, dir: &Path, directories: &[PathBuf]) -> Self {
         let owner = blake3::keyed_hash(&network.0, &key.0);
         let machine = directories.iter().map(|place| place.join(format!("{owner}.signed"))).collect();
         Self { key, network, owner: owner.into(), dir: dir.to_owned(), machine }

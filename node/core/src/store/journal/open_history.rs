@@ -14,11 +14,12 @@ use crate::store::directory::{create_durably, failed, is_missing};
 use crate::store::open_file::{OpenFile, Place, id_at};
 use crate::store::rename::rename_durably;
 use crate::store::{StoreError, StoreFile};
-use crate::wallet::{directory_of, replace_private, sync_directory};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::quoted;
+use timecoin_common::files::{directory_of, replace_private};
+use timecoin_common::platform::sync_directory;
+use timecoin_common::text::quoted;
 
 const MARK: &str = ".rescued-";
 
@@ -44,7 +45,7 @@ fn last_rescue_beside(path: &Path) -> Option<(u64, PathBuf)> {
 }
 
 /// Returns the file of the vote history that is configured as `path`: its last rescue, unless that is outdated.
-pub(crate) fn current_history(path: &Path) -> PathBuf {
+pub fn current_history(path: &Path) -> PathBuf {
     let Some((_, rescued)) = last_rescue(path) else { return path.to_owned() };
     let is_outdated = match (peek(path), peek(&rescued)) {
         (Ok(Some(configured)), Ok(Some(rescued))) => configured.supersedes(&rescued),

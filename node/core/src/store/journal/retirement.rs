@@ -16,14 +16,14 @@ const RELAUNCHED: Voted = Voted { epoch: Epoch(u64::MAX), height: Height(u64::MA
 
 impl HistoryHead {
     /// Returns whether a relaunch has retired the history.
-    pub(crate) fn is_relaunched(&self) -> bool {
+    pub fn is_relaunched(&self) -> bool {
         self.is_retired && self.voted == Some(RELAUNCHED)
     }
 }
 
 /// The vote history of a stopped validator, locked until this is dropped.
 #[derive(Debug)]
-pub(crate) struct OldHistory {
+pub struct OldHistory {
     /// The configured place, which a rescued history has left.
     at: HistoryAt,
     journal: StoredJournal,
@@ -34,7 +34,7 @@ pub(crate) struct OldHistory {
 impl OldHistory {
     /// Opens a history of `network`. A missing one is created as incomplete (D-16). One that moved
     /// to another machine is refused, since the key may have signed more there.
-    pub(crate) fn open(configured: &HistoryAt, network: GenesisHash) -> Result<Self, StoreError> {
+    pub fn open(configured: &HistoryAt, network: GenesisHash) -> Result<Self, StoreError> {
         let at = &configured.current();
         if !at.path.exists() {
             create_file(&at.path, at.key, Some(Cause::Missing))?;
@@ -56,7 +56,7 @@ impl OldHistory {
     }
 
     /// Returns the height of the last block that the validator is known to have had.
-    pub(crate) fn tip(&self) -> Height {
+    pub fn tip(&self) -> Height {
         if self.head.is_retired {
             return self.tip;
         }
@@ -65,27 +65,27 @@ impl OldHistory {
     }
 
     /// Returns the records, in the order in which they were written.
-    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> + Clone {
+    pub fn records(&self) -> impl Iterator<Item = &Record> + Clone {
         self.journal.records()
     }
 
     /// Returns whether an earlier export has ended the history.
-    pub(crate) const fn is_retired(&self) -> bool {
+    pub const fn is_retired(&self) -> bool {
         self.head.is_retired
     }
 
     /// Notes that the history is an old copy (D-16). That lasts, once it is retired.
-    pub(crate) fn mark_stale(&mut self) {
+    pub fn mark_stale(&mut self) {
         self.head.doubt.get_or_insert(Cause::OlderThanBlocks);
     }
 
     /// Returns the reason why the history may lack votes of its key, if there is one.
-    pub(crate) fn doubt(&self) -> Option<Cause> {
+    pub fn doubt(&self) -> Option<Cause> {
         self.head.doubt.or(self.journal.suspension().map(|suspension| suspension.cause))
     }
 
     /// Ends the history for good, so that the key never signs on its network again. The records stay.
-    pub(crate) fn retire(&mut self) -> Result<(), StoreError> {
+    pub fn retire(&mut self) -> Result<(), StoreError> {
         if self.head.is_retired {
             return Ok(());
         }
@@ -95,7 +95,7 @@ impl OldHistory {
 
     /// Atomically replaces the history with a complete one for the `new` network. The key has
     /// signed nothing there, since this history has kept it on the old one.
-    pub(crate) fn renew(self, new: GenesisHash) -> Result<(), StoreError> {
+    pub fn renew(self, new: GenesisHash) -> Result<(), StoreError> {
         let Self { at, journal, .. } = self;
         let failed = |source| StoreError::Io { what: "replace the vote history", path: at.path.clone(), source };
         let path = link_target(&at.path);

@@ -2,7 +2,6 @@
 
 mod backup;
 mod chain_check;
-mod downgrade;
 mod ledger_check;
 mod repair;
 mod salvage;
@@ -11,12 +10,11 @@ mod space;
 mod statistics;
 mod verify;
 
-pub(crate) use backup::{Backup, BackupError, back_up};
-pub use downgrade::Downgrade;
+pub use backup::{Backup, BackupError, back_up};
 pub(super) use ledger_check::check_ledger;
 pub use repair::{Remedy, Repair};
 pub(super) use saved::save;
-pub use statistics::{FileUse, Statistics, TableUse};
+pub use statistics::{FileUse, Statistics};
 pub use verify::MaintenanceReport;
 
 use super::blocks::BlockFiles;
@@ -46,18 +44,8 @@ impl Maintenance {
         Ok(Self { lock: DirectoryLock::of_data(dir)?, history: history.as_deref().map(current_history) })
     }
 
-    /// Puts further blocks into `blocks/` (D-26). Returns `false` if they go there already.
-    ///
-    /// # Errors
-    /// The files are of another network or damaged, or the disk failed.
-    pub fn migrate(&self, genesis: &Genesis) -> Result<bool, StoreError> {
-        let files = self.open_blocks(genesis)?;
-        let is_changed = !files.is_migrated();
-        files.migrate().map(|()| is_changed)
-    }
-
     /// Puts back the data that the node has saved when it lost files (D-32). Returns whether there is any.
-    pub(crate) fn adopt_rescued(&self, genesis: &Genesis) -> Result<bool, StoreError> {
+    pub fn adopt_rescued(&self, genesis: &Genesis) -> Result<bool, StoreError> {
         rescued::adopt(self.lock.dir(), genesis.hash())
     }
 

@@ -5,17 +5,18 @@ use crate::platform::{link_target, with_suffix};
 use crate::store::directory::{STORE_FILES, failed, remove};
 use crate::store::rename::rename_durably;
 use crate::store::{SEGMENT_FOLDER, StoreError};
-use crate::wallet::{directory_of, sync_directory};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use timecoin_common::files::directory_of;
+use timecoin_common::platform::sync_directory;
 
 /// The text between the name of a file and the number of its saved version.
 const MARK: &str = ".saved-";
 
 impl Maintenance {
     /// Returns the files that this repair and earlier ones have kept.
-    pub(crate) fn saved_files(&self) -> BTreeSet<PathBuf> {
+    pub fn saved_files(&self) -> BTreeSet<PathBuf> {
         let beside = STORE_FILES.map(|file| directory_of(&link_target(&self.path(file))).to_owned());
         let directories = beside.into_iter().chain([self.lock.dir().join(SEGMENT_FOLDER)]);
         let mut seen = BTreeSet::new();

@@ -73,7 +73,7 @@ impl Maintenance {
     }
 
     /// Returns the blocks that lie before a gap (D-28).
-    pub(crate) fn earlier_blocks(&self) -> Result<Heights, StoreError> {
+    pub fn earlier_blocks(&self) -> Result<Heights, StoreError> {
         let both = self.look_at(StoreFile::Ledger)?.zip(self.look_at_blocks().ok().flatten());
         both.map_or(Ok(Heights::default()), |(ledger, files)| Base::of(&ledger)?.earlier_blocks(&files))
     }

@@ -4,7 +4,7 @@ mod fit;
 mod signer;
 
 pub(super) use fit::{is_behind, last_durable};
-pub(crate) use signer::confirm_last_block;
+pub use signer::confirm_last_block;
 pub(super) use signer::usable_blocks;
 
 use super::blocks::folder::{FOLDER, InDirectory, SegmentFolder, segment_files};
@@ -194,7 +194,7 @@ pub struct Disks<B> {
 }
 
 /// Returns whether a data directory is missing, or has neither databases nor anything to adopt.
-pub(crate) fn is_unused(dir: &Path) -> bool {
+pub fn is_unused(dir: &Path) -> bool {
     let is_missing = |name: &&str| dir.join(name).try_exists().is_ok_and(|exists| !exists);
     [StoreFile::Blocks.name(), StoreFile::Ledger.name(), adoption::FINISHED, rescued::RESCUED_BLOCKS]
         .iter()
@@ -289,6 +289,8 @@ impl Files {
         if files.is_migrated() && files.recorded_tip()? > written.last {
             files.record_tip(tip)?;
         }
+        // Only now, since the checks above must see whether the last run has written to `blocks/` (D-26).
+        files.migrate()?;
         let blocks = base.blocks(files, tip)?;
         if let Some(file) = suspect {
             check_ledger(&database, &blocks, genesis)?;

@@ -41,7 +41,7 @@ pub(in crate::store) fn usable_blocks(
 
 /// Prepares the validator's directory `dir` for a start without its key. If `history` has recorded the last
 /// block, that start need not withhold it. After a power failure, this node may be the only one that has it.
-pub(crate) fn confirm_last_block(dir: &Path, history: &Path, network: GenesisHash) -> Result<(), StoreError> {
+pub fn confirm_last_block(dir: &Path, history: &Path, network: GenesisHash) -> Result<(), StoreError> {
     let _lock = DirectoryLock::of_data(dir)?;
     let Some(head) = durable_head(history) else { return Ok(()) };
     if !dir.join(StoreFile::Blocks.name()).exists() {

@@ -20,10 +20,11 @@ use crate::store::ledger::rebuild::bring_up;
 use crate::store::ledger::tables::{META_BEGIN, META_EARLIER, META_PATH};
 use crate::store::rename::rename_durably;
 use crate::store::{LongWork, StoreError, StoreFile};
-use crate::wallet::{directory_of, sync_directory};
 use redb::{Database, WriteTransaction};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
+use timecoin_common::files::directory_of;
+use timecoin_common::platform::sync_directory;
 use timecoin_protocol::block::{Commit, CommittedBlock};
 use timecoin_protocol::bounds::SNAPSHOT_PIECE_OUTPUTS;
 use timecoin_protocol::codec::encode;
@@ -152,13 +153,6 @@ pub(in crate::store) fn finish(dir: &Path, genesis: &Genesis) -> Result<(), Stor
         }
         own => {
             drop(own);
-            // If the old database stores blocks in segment files, switch the new one to that format too. Otherwise
-            // adopting a snapshot would undo the migration (D-26).
-            if new_blocks.exists()
-                && BlockFiles::look_at(dir, genesis.hash()).is_ok_and(|own| own.is_some_and(|own| own.is_migrated()))
-            {
-                BlockFiles::open(&next, genesis.hash())?.migrate()?;
-            }
             for file in [StoreFile::Blocks, StoreFile::Ledger] {
                 put_in_place(file, &next, dir).map_err(failed("adopt the snapshot in", &next))?;
             }

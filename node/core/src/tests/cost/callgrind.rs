@@ -12,7 +12,7 @@ const PAYMENTS: usize = 4_096;
 const CHILD: &str = "TIMECOIN_COST_VALIDATORS";
 /// The rise of a count, in percent, from which the test fails.
 const RISE_PERCENT_MAX: f64 = 3.0;
-const BENCHMARKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../testnet/BENCHMARKS.md");
+const BENCHMARKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testnet/BENCHMARKS.md");
 const HEADING: &str = "\n## Cost of a payment\n";
 
 /// Instructions, allocations and allocated bytes for each payment and node.

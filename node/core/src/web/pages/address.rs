@@ -14,14 +14,14 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Response, Result};
 use std::sync::Arc;
-use timecoin_client::text::printable;
+use timecoin_common::text::printable;
 use timecoin_protocol::address::{Owner, parse_address};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::validator::Height;
 
 #[derive(Debug, Template)]
-#[template(path = "address.html")]
+#[template(path = "address.html", whitespace = "minimize")]
 struct Address {
     frame: Frame,
     address: Id,

@@ -20,7 +20,7 @@ use timecoin_protocol::transaction::Transaction;
 use timecoin_protocol::validator::Height;
 
 #[derive(Debug, Template)]
-#[template(path = "block.html")]
+#[template(path = "block.html", whitespace = "minimize")]
 struct Block {
     frame: Frame,
     height: u64,

@@ -32,8 +32,8 @@ const COPY: &[u8] = include_bytes!("../assets/copy.js");
 const RECEIPT: &[u8] = include_bytes!("../assets/receipt.js");
 const ICON: &[u8] = include_bytes!("../assets/icon.svg");
 /// The WebAssembly module that verifies receipts.
-const VERIFIER: &[u8] = include_bytes!("../../../../protocol/verifier/verifier.wasm");
-const VERIFIER_SCRIPT: &[u8] = include_bytes!("../../../../protocol/verifier/verifier.mjs");
+const VERIFIER: &[u8] = include_bytes!("../../../../../protocol/verifier/verifier.wasm");
+const VERIFIER_SCRIPT: &[u8] = include_bytes!("../../../../../protocol/verifier/verifier.mjs");
 /// Keeps crawlers out, since they would read the whole chain.
 const ROBOTS: &[u8] = b"User-agent: *\nDisallow: /\n";
 
@@ -87,7 +87,7 @@ struct Frame {
 }
 
 #[derive(Debug, Template)]
-#[template(path = "missing.html")]
+#[template(path = "missing.html", whitespace = "minimize")]
 struct Missing<'a> {
     frame: Frame,
     title: &'a str,

@@ -26,7 +26,7 @@ const VERSIONS_MAX: usize = 20;
 const OWN_AGENT: &str = concat!("timed/", env!("CARGO_PKG_VERSION"));
 
 #[derive(Debug, Template)]
-#[template(path = "network.html")]
+#[template(path = "network.html", whitespace = "minimize")]
 struct NetworkPage {
     frame: Frame,
     state: String,
@@ -102,7 +102,7 @@ fn agent(info: &PeerInfo) -> String {
     let name: String = info
         .agent
         .chars()
-        .filter(|letter| !timecoin_client::text::is_steering(*letter))
+        .filter(|letter| !timecoin_common::text::is_steering(*letter))
         .take(AGENT_LENGTH_MAX)
         .collect();
     if name.is_empty() { "unknown version".to_owned() } else { name }

@@ -25,7 +25,7 @@ const LATEST: usize = 10;
 const BLOCKS_READ_MAX: usize = 60;
 
 #[derive(Debug, Template)]
-#[template(path = "overview.html")]
+#[template(path = "overview.html", whitespace = "minimize")]
 struct Overview {
     frame: Frame,
     problems: Vec<String>,

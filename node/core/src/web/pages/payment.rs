@@ -17,7 +17,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Response, Result};
 use std::sync::Arc;
 use timecoin_api::{Cause, Step};
-use timecoin_client::text::printable;
+use timecoin_common::text::printable;
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::engine::Status;
 use timecoin_protocol::group::Threshold;
@@ -28,7 +28,7 @@ use timecoin_protocol::transaction::{Input, Lock, Output, Transaction};
 const NAMED_MAX: usize = 10;
 
 #[derive(Debug, Template)]
-#[template(path = "payment.html")]
+#[template(path = "payment.html", whitespace = "minimize")]
 struct Payment {
     frame: Frame,
     title: String,

@@ -21,7 +21,7 @@ use timecoin_protocol::receipt::ReceiptNetwork;
 const DESCRIPTION_BYTES_MAX: usize = 8 * 1024;
 
 #[derive(Debug, Template)]
-#[template(path = "receipt.html")]
+#[template(path = "receipt.html", whitespace = "minimize")]
 struct Check {
     frame: Frame,
     /// Genesis description or hash, in hexadecimal.

@@ -1,7 +1,6 @@
 //! The page of a payment request: a link and a QR code that ask for money to an address.
 
 use super::{Frame, parameter};
-use crate::wallet::{PaymentRequest, RequestError, read_amount};
 use crate::web::bounds::QR_CODE_VERSION_MAX;
 use crate::web::root::Root;
 use crate::web::text::{Id, Money, sentence};
@@ -13,12 +12,13 @@ use axum::response::Response;
 use qrcodegen::{DataTooLong, QrCode, QrCodeEcc, QrSegment, Version};
 use std::fmt::Write as _;
 use std::sync::Arc;
-use timecoin_client::Invoice;
-use timecoin_client::text::printable;
+use timecoin_common::amount::read_amount;
+use timecoin_common::request::{PaymentRequest, RequestError};
+use timecoin_common::text::printable;
 use timecoin_protocol::address::{Owner, parse_address};
 
 #[derive(Debug, Template)]
-#[template(path = "request.html")]
+#[template(path = "request.html", whitespace = "minimize")]
 struct Request {
     frame: Frame,
     address: Id,
@@ -93,7 +93,7 @@ fn make(site: &Site, to: Owner, amount: &str, reference: &str, label: &str) -> R
     let label = label.to_owned();
     let request = PaymentRequest { to, network: site.context.network(), amount, reference, label };
     request.uri()?;
-    let uri = Invoice::new(request, None).to_string();
+    let uri = request.link_with_checksum();
     let page = site.context.view.invitation.wallet.get();
     // A phone's camera opens only web links.
     let code = Picture::of(&page.map_or_else(|| uri.clone(), |page| format!("{page}#{uri}")))?;

@@ -23,7 +23,7 @@ use timecoin_protocol::ledger::ChainState;
 use timecoin_protocol::validator::Height;
 
 #[derive(Debug, Template)]
-#[template(path = "validator.html")]
+#[template(path = "validator.html", whitespace = "minimize")]
 struct Validator {
     frame: Frame,
     member: Member,

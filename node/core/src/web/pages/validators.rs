@@ -19,7 +19,7 @@ use timecoin_protocol::amount::Amount;
 use timecoin_protocol::keys::PublicKey;
 
 #[derive(Debug, Template)]
-#[template(path = "validators.html")]
+#[template(path = "validators.html", whitespace = "minimize")]
 struct Validators {
     frame: Frame,
     /// Paragraphs with the totals, or about a search.

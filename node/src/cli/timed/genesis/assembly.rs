@@ -3,11 +3,11 @@
 use super::declaration::{Declaration, Founder};
 use super::start::Start;
 use crate::cli::failure::launch::{DeclarationError, Problem, Problems};
-use crate::config::GenesisFile;
 use libp2p::multiaddr::Protocol;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::{parse_toml, read_text};
+use timecoin_common::text::{parse_toml, read_text};
+use timecoin_core::config::GenesisFile;
 use timecoin_protocol::address::{AddressError, NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::genesis::{Genesis, Params};

@@ -1,11 +1,11 @@
 //! A validator's declaration that it takes part in the launch of a network: a small signed file.
 
 use crate::cli::failure::launch::DeclarationError;
-use crate::config::peer_address;
-use crate::network::is_loopback;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use serde::{Deserialize, Serialize};
+use timecoin_core::config::peer_address;
+use timecoin_core::network::is_loopback;
 use timecoin_protocol::address::{NetworkKind, Owner, parse_any_address};
 use timecoin_protocol::codec::Encode;
 use timecoin_protocol::hash::{Domain, hash_of};

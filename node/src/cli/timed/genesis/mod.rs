@@ -13,11 +13,6 @@ use crate::cli::devnet::known_rules;
 use crate::cli::failure::launch::{Problem, Problems};
 use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::{BOLD, Output, styled, table};
-use crate::clock::date;
-use crate::config::{GenesisFile, faucet_url};
-use crate::exit::Exit;
-use crate::node::keypair;
-use crate::wallet::{format_time, parse_amount, read_key};
 use assembly::{Terms, assemble};
 use clap::{Args, Subcommand};
 use declaration::Declaration;
@@ -27,6 +22,12 @@ use serde_json::json;
 use std::io::Write as _;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use timecoin_common::amount::{format_time, parse_amount};
+use timecoin_common::exit::Exit;
+use timecoin_common::files::read_key;
+use timecoin_core::clock::date;
+use timecoin_core::config::{GenesisFile, faucet_url};
+use timecoin_core::node::keypair;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text, parse_any_address};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::bounds::{BOND_UNITS_MIN, EPOCH_BLOCKS_MIN};
@@ -103,7 +104,7 @@ pub struct BuildArgs {
     #[arg(long, value_name = "URL", value_parser = faucet_url)]
     faucet: Option<String>,
     /// URL of the network's wallet page. Releases without this flag cannot read such a file.
-    #[arg(long, value_name = "URL", value_parser = crate::wallet::read_page_url)]
+    #[arg(long, value_name = "URL", value_parser = timecoin_common::request::read_page_url)]
     wallet: Option<String>,
     #[command(flatten)]
     start: Start,
@@ -158,7 +159,7 @@ impl JoinArgs {
         let validator = read_key(config.validator_key_file.as_deref().ok_or(Misuse::NoValidator)?)?;
         let peer_id = keypair(&read_key(&config.node_key_file)?)?.public().to_peer_id();
         let host = host_part(&self.host)?;
-        let port = tcp_port(&[crate::config::implied_ipv6(&config), config.listen].concat(), &host)?;
+        let port = tcp_port(&[timecoin_core::config::implied_ipv6(&config), config.listen].concat(), &host)?;
         let node = Multiaddr::empty().with(host).with(Protocol::Tcp(port)).with(Protocol::P2p(peer_id));
         let now_ms = date().millis();
         let declaration = Declaration::sign(&validator, &self.network, &self.payout, &node, now_ms);
@@ -182,7 +183,7 @@ impl JoinArgs {
 
 /// Returns a warning if other machines cannot reach a testnet's node.
 fn loopback_warning(kind: NetworkKind, node: &Multiaddr) -> Option<String> {
-    (kind == NetworkKind::Testnet && crate::network::is_loopback(node)).then(|| {
+    (kind == NetworkKind::Testnet && timecoin_core::network::is_loopback(node)).then(|| {
         format!("{node} is reachable only from its own machine; that serves a rehearsal, but not a real launch")
     })
 }
@@ -306,7 +307,8 @@ impl BuildArgs {
         if self.faucet_funds().is_some_and(|funds| funds.units() <= BOND_UNITS_MIN) {
             warnings.push("the faucet has no money for a bond; give it some with --fund".to_owned());
         }
-        let places: Vec<Multiaddr> = bootstrap.iter().map(|node| crate::network::split_peer(node.clone()).0).collect();
+        let places: Vec<Multiaddr> =
+            bootstrap.iter().map(|node| timecoin_core::network::split_peer(node.clone()).0).collect();
         if let Some(shared) = places.iter().find(|place| places.iter().filter(|other| other == place).count() > 1) {
             warnings.push(format!("several founders declare {shared}, which is right only if it is their sentry"));
         }

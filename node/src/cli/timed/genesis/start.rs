@@ -3,11 +3,11 @@
 use super::declaration::Founder;
 use crate::cli::failure::launch::Problem;
 use crate::cli::output::Output;
-use crate::clock::{date, date_text, span_text};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
-use timecoin_client::text::{clean_text, offset_minutes};
+use timecoin_common::text::{clean_text, offset_minutes};
+use timecoin_core::clock::{date, date_text, span_text};
 use timecoin_protocol::bounds::BLOCK_TRANSACTIONS_MAX;
 use timecoin_protocol::genesis::Params;
 

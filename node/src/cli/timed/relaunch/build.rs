@@ -1,7 +1,6 @@
 //! `timed relaunch build`: makes the new genesis file. The order of the files changes no byte.
 
 use super::{check_vacant, failed, publish, refused};
-use crate::bounds::DESCRIPTION_BYTES_MAX;
 use crate::cli::devnet::genesis_file;
 use crate::cli::failure::Failure;
 use crate::cli::failure::launch::{Problem, Problems};
@@ -9,17 +8,18 @@ use crate::cli::output::{BOLD, Output, styled, table};
 use crate::cli::timed::genesis::{
     Founder, Start, capacity_text, disagreements, fund, payments_per_second, read, short,
 };
-use crate::clock::date;
-use crate::config::GenesisFile;
-use crate::exit::Exit;
-use crate::relaunch::{Bond, Carried, Dust, MAGIC, Outcome, RelaunchError, Survivors};
-use crate::wallet::{format_time, parse_amount};
 use clap::Args;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{BufWriter, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
-use timecoin_client::text::{TEXT_BYTES_MAX, read_text};
+use timecoin_common::amount::{format_time, parse_amount};
+use timecoin_common::exit::Exit;
+use timecoin_common::text::{TEXT_BYTES_MAX, read_text};
+use timecoin_core::bounds::DESCRIPTION_BYTES_MAX;
+use timecoin_core::clock::date;
+use timecoin_core::config::GenesisFile;
+use timecoin_core::relaunch::{Bond, Carried, Dust, MAGIC, Outcome, RelaunchError, Survivors};
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::bounds::RECEIPT_BYTES_MAX;

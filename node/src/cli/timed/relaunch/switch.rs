@@ -9,19 +9,19 @@ use crate::cli::failure::{Failure, Misuse};
 use crate::cli::output::Output;
 use crate::cli::timed::flags::FileFlags;
 use crate::cli::timed::role;
-use crate::config::{GenesisFile, NodeConfig, is_json};
-use crate::exit::Exit;
-use crate::platform::{create_link, is_same_disk};
-use crate::relaunch::{Carried, RelaunchError};
-use crate::store::{
-    Candidate, DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, RESCUED_BLOCKS, SEGMENT_FOLDER, StoreError,
-    last_block, segment_files, show_history,
-};
-use crate::wallet::{create_private_directory, sync_directory};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use timecoin_client::text::{quoted, read_text};
+use timecoin_common::exit::Exit;
+use timecoin_common::platform::{create_private_directory, sync_directory};
+use timecoin_common::text::{quoted, read_text};
+use timecoin_core::config::{GenesisFile, NodeConfig, is_json};
+use timecoin_core::platform::{create_link, is_same_disk};
+use timecoin_core::relaunch::{Carried, RelaunchError};
+use timecoin_core::store::{
+    Candidate, DAMAGE_FILE, DirectoryLock, HistoryAt, OldHistory, RESCUED_BLOCKS, SEGMENT_FOLDER, StoreError,
+    last_block, segment_files, show_history,
+};
 use timecoin_protocol::hash::GenesisHash;
 use timecoin_protocol::trust::Checkpoint;
 use timecoin_protocol::validator::Height;

@@ -73,14 +73,13 @@ pub enum Interlude {
     Run(&'static str),
 }
 
-const INTERLUDES: [Interlude; 12] = [
+const INTERLUDES: [Interlude; 11] = [
     Interlude::Command("timed history show"),
     Interlude::Command("timed history export moved && timed history import moved"),
     Interlude::Command("timed db verify"),
     Interlude::Command("timed db repair"),
     Interlude::Command("timed db repair --delete-blocks"),
     Interlude::Command("timed db compact"),
-    Interlude::Command("timed db migrate"),
     Interlude::Command("timed db backup out"),
     Interlude::Command("timed snapshot export out"),
     Interlude::Command("timed snapshot export --data-dir backup/node/data out && timed snapshot import out"),
@@ -93,7 +92,6 @@ pub struct Case {
     pub validators: u8,
     /// Without blocks, a payment's votes are all that the backup lacks.
     pub has_blocks: bool,
-    pub has_segments: bool,
     pub accident: Accident,
     pub files: Vec<&'static str>,
     /// Files that the accident reaches only after the node has ended, and was restarted automatically.
@@ -119,9 +117,8 @@ impl Case {
         use Accident::{Delete, Empty, Move, Overwrite, Relocate, Rename, Replace, Swap};
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let has_blocks = random.random_ratio(4, 5);
-        let has_segments = has_blocks && random.random();
         let mut files = vec!["node/history", "node/data/ledger.redb", "node/data/blocks.redb"];
-        files.extend(has_segments.then_some("node/data/blocks"));
+        files.extend(has_blocks.then_some("node/data/blocks"));
         files.shuffle(random);
         // Never first, since its loss alone is no damage.
         files.insert(random.random_range(1..=files.len()), "node/data/last.signed");
@@ -138,7 +135,6 @@ impl Case {
         Self {
             validators: if seed.is_multiple_of(2) { 1 } else { 3 },
             has_blocks,
-            has_segments,
             accident,
             late_files: files.split_off(early),
             files,

@@ -21,10 +21,6 @@ const SAVING: &str = "The node saves what it can";
 /// Returns a validator that has made a payment final since its backup.
 fn prepare(site: &Site, case: &Case) -> Node {
     let advance = |node: &Node| site.witness.await_height(node.height() + if case.has_blocks { 2 } else { 0 });
-    if case.has_segments {
-        site.start().unwrap().stop("-TERM");
-        site.shell("timed db migrate").ok();
-    }
     // The second stop commits both databases, so that they differ from the backup.
     for script in ["cp -a disk/node backup/", "true"] {
         let node = site.start().unwrap();
@@ -230,7 +226,6 @@ fn restore(files: &[&'static str]) -> Case {
     Case {
         validators: 1,
         has_blocks: true,
-        has_segments: false,
         accident: Accident::Overwrite,
         files: files.to_vec(),
         late_files: Vec::new(),
@@ -259,7 +254,7 @@ fn a_restore_that_outlasts_a_restart_misses_the_history_d_32() {
 #[test]
 fn blocks_that_move_to_another_disk_outlast_a_stop_d_32() {
     let case = restore(&["node/data/blocks"]);
-    assert!(check(&Case { accident: Accident::Relocate, has_segments: true, ending: Ending::Stop, ..case }));
+    assert!(check(&Case { accident: Accident::Relocate, ending: Ending::Stop, ..case }));
 }
 
 /// Regression test: the standby got the stale copy, and made a second spend of a coin final.
@@ -427,7 +422,7 @@ fn mounts_are_no_accident_and_a_history_that_is_mounted_alone_is_rescued_in_plac
     if !(can_mount() && has_programs(&["nsenter"])) {
         return;
     }
-    let case = Case { has_segments: true, ending: Ending::FullDisk, ..restore(&[]) };
+    let case = Case { ending: Ending::FullDisk, ..restore(&[]) };
     let site = Site::new(&case);
     prepare(&site, &case).stop("-TERM");
     let mounts = "cd disk; mv node lower; mkdir -p upper work node/data; touch node/history

@@ -36,10 +36,10 @@ fn restore(chain: &Chain, height: u64) {
 
 #[test]
 fn a_running_node_is_backed_up_and_restored_as_the_page_says_and_by_the_released_recipe_d_31() {
-    let mut chain = Chain::new(Layout::Table);
+    let mut chain = Chain::new(Layout::Segments);
     let validator = Node::start(&mut chain.validator());
     chain.script("", "timed init --dir my-node --genesis genesis.toml", 0);
-    for (scripts, migration) in [([page(0); 3], "now refuse"), ([COPY, COPY, page(0)], "nothing was changed")] {
+    for scripts in [[page(0); 3], [COPY, COPY, page(0)]] {
         let archive = validator.join(chain.archive("my-node"));
         for script in scripts {
             chain.pay(NAME, &validator, 1);
@@ -49,7 +49,7 @@ fn a_running_node_is_backed_up_and_restored_as_the_page_says_and_by_the_released
             restore(&chain, height);
         }
         archive.stop("-TERM");
-        assert!(chain.script("", "rm -r backup; timed db migrate --config my-node/config.toml", 0).contains(migration));
+        chain.script("", "rm -r backup", 0);
     }
 }
 

@@ -3,8 +3,8 @@
 use super::space::{BLOCKS, block_bytes, long_chain};
 use super::{Chain, Layout};
 use serde_json::json;
+use timecoin_core::bounds::DISK_FREE_BYTES_MIN;
 use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, has_programs, until};
-use timecoin_node::bounds::DISK_FREE_BYTES_MIN;
 
 const NAME: &str = "follower";
 

@@ -7,8 +7,8 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
 use std::process::Command;
+use timecoin_core::bounds::CHECKPOINT_LAYERS;
 use timecoin_harness::{Node, Process, WAIT_TIMEOUT, can_mount, compile_library, run, until};
-use timecoin_node::bounds::CHECKPOINT_LAYERS;
 
 const NAME: &str = "follower";
 /// The payment whose block is damaged. Others lie before and after it.
@@ -29,6 +29,8 @@ fn stopped(layout: Layout) -> (Chain, u64) {
     until("two snapshots", || snapshots(&chain, "node-1").len() >= 2);
     follower.stop("-TERM");
     validator.stop("-TERM");
+    chain.lay_out(NAME);
+    chain.lay_out("node-1");
     (chain, height)
 }
 
@@ -136,7 +138,7 @@ fn an_unreadable_sector_fails_one_request_and_is_repaired_d_25() {
 fn a_flipped_bit_in_the_ledger_gives_no_answer_no_snapshot_and_no_vote_d_25() {
     let (mut chain, _) = stopped(Layout::Segments);
     let ledger = chain.data("node-1").join("ledger.redb");
-    let network = timecoin_node::config::GenesisFile::read(&chain.network.path("genesis.toml")).unwrap().genesis.hash();
+    let network = timecoin_core::config::GenesisFile::read(&chain.network.path("genesis.toml")).unwrap().genesis.hash();
     // A coin of the next payment but 100, whose page no reward touches.
     let coin = timecoin_testkit::genesis_output(&network, chain.first_coin + 105);
     let key = [&coin.txid.0[..], &coin.index.to_be_bytes()].concat();
@@ -247,7 +249,7 @@ fn files_on_a_read_only_mount_are_verified_measured_and_exported() {
     assert!(chain.script(NAME, &mounted("timed db stats"), 0).contains("data/blocks, layout 14"));
     let export = run(&mut chain.shell(NAME, &mounted("timed snapshot export copy")));
     assert!(export.code == 0 || export.err.contains("the block closes an epoch"), "{}", export.err);
-    for verb in ["repair", "compact", "migrate", "downgrade", "prune --keep-epochs 12"] {
+    for verb in ["repair", "compact", "prune --keep-epochs 12"] {
         assert!(chain.script(NAME, &mounted(&format!("timed db {verb}")), 4).contains("use a writable place"));
     }
 }

@@ -10,14 +10,16 @@ mod links;
 mod released;
 mod seeds;
 mod space;
+#[path = "../../../node/store/support/table.rs"]
+mod table;
 
 use base64::Engine;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+use timecoin_core::config::GenesisFile;
 use timecoin_harness::{NetworkDirectory, Node, Ran, http, run, until};
-use timecoin_node::config::GenesisFile;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::codec::encode;
 use timecoin_protocol::keys::SecretKey;
@@ -33,17 +35,17 @@ const START: &str =
 const COINS: usize = 200;
 const COIN: u64 = 1_000_000;
 
-/// The place of new blocks.
+/// The place of a stopped node's blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Layout {
-    /// `blocks.redb`, since the network stays with rule set 2.
+    /// `blocks.redb`, as 0.8.0 leaves them in a network that stays with rule set 2.
     Table,
-    /// `blocks/`, from the change to rule set 3 on.
+    /// `blocks/`, in a network that takes all rule sets.
     Segments,
 }
 
 impl Layout {
-    /// Waits until a node stores new blocks in this layout.
+    /// Waits until a node has the rules that go with this layout.
     fn await_at(self, node: &Node) {
         let set = if self == Self::Table { 2 } else { 3 };
         until("the rules", || node.metric("timecoin_rule_set") >= set);
@@ -80,7 +82,15 @@ impl Chain {
         chain.pay("node-1", &validator, 3);
         validator.await_height(SHORT.max(validator.height() + 30));
         validator.stop("-TERM");
+        chain.lay_out("node-1");
         chain
+    }
+
+    /// Puts the blocks of a node that has ended where the layout has them.
+    fn lay_out(&self, name: &str) {
+        if self.layout == Layout::Table {
+            table::move_to_table(&self.data(name), 10);
+        }
     }
 
     /// Returns a copy of the files of a stopped chain. `make` runs once per layout, and `archives` keeps its result.

@@ -54,7 +54,7 @@ fn blocks_before_a_gap_that_an_earlier_program_has_pruned_are_not_claimed_d_28()
 
 #[test]
 fn lost_blocks_before_a_gap_are_not_taken_for_pruned_ones() {
-    let chain = Chain::stopped(Layout::Segments);
+    let chain = Chain::stopped(Layout::Table);
     chain.prepare_gap();
     Node::start(&mut chain.validator()).stop("-TERM");
     let said = chain.script("node-1", "rm data/blocks.redb; timed db repair", 0);

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use timecoin_core::bounds::CHECKPOINT_LAYERS;
 use timecoin_harness::{Node, Process, heavy, poll, run};
-use timecoin_node::bounds::CHECKPOINT_LAYERS;
 use timecoin_testkit::draw;
 
 const NAME: &str = "follower";
@@ -33,6 +33,8 @@ impl Stage {
         [&stopped, &killed].into_iter().for_each(|node| node.await_height(height));
         killed.process.kill();
         stopped.stop("-TERM");
+        chain.lay_out("stopped");
+        chain.lay_out("killed");
         chain.pay("node-1", &validator, 5);
         peer.await_height(validator.height());
         validator.stop("-TERM");

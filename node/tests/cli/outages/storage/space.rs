@@ -4,9 +4,9 @@ use super::{COIN, Chain, Layout, START};
 use crate::remedies::site::command_in;
 use serde_json::json;
 use std::sync::OnceLock;
+use timecoin_core::bounds::DISK_FREE_BYTES_MIN;
+use timecoin_core::config::GenesisFile;
 use timecoin_harness::{EPOCH_BLOCKS, Node, can_mount, until};
-use timecoin_node::bounds::DISK_FREE_BYTES_MIN;
-use timecoin_node::config::GenesisFile;
 use timecoin_protocol::codec::encode;
 use timecoin_testkit::{coin, genesis_output, spend};
 
@@ -22,6 +22,7 @@ pub fn long_chain(layout: Layout) -> Chain {
         let validator = Node::start(&mut chain.validator());
         validator.await_height(BLOCKS);
         validator.stop("-TERM");
+        chain.lay_out("node-1");
         chain
     });
     chain.script("", "mkdir follower", 0);

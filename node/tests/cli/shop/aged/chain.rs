@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
-use timecoin_node::store::{Maintenance, Opened, Store};
+use timecoin_core::store::{Opened, Store};
 use timecoin_protocol::address::{NetworkKind, Owner};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{BlockPhase, BlockVote, Commit, CommitSignature, CommittedBlock, Header};
@@ -92,8 +92,6 @@ impl Plan {
         let genesis = self.genesis();
         let network = genesis.hash();
         let keys = (0..self.validators + self.changes).map(validator).map(|key| (key.public(), key)).collect();
-        drop(Store::open(data, &genesis).unwrap());
-        Maintenance::of(data, None).unwrap().migrate(&genesis).unwrap();
         let store = Store::open(data, &genesis).unwrap();
         let mut writer = Writer { genesis: &genesis, network, rules: self.rules, keys, store };
         (0..3).for_each(|_| writer.add_epoch(0, &[]));

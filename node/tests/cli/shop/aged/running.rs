@@ -9,10 +9,10 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use timecoin_client::wallet::create_key;
+use timecoin_common::files::create_key;
+use timecoin_core::config::GenesisFile;
+use timecoin_core::store::{HistoryAt, vouch};
 use timecoin_harness::{Node, Port, Ran, command, run, until};
-use timecoin_node::config::GenesisFile;
-use timecoin_node::store::{HistoryAt, vouch};
 
 /// The methods whose answers are proof.
 const PROVING: [&str; 5] = ["sendandwait", "getreceipt", "getheaderpath", "getheaders", "getvalidators"];

@@ -6,7 +6,6 @@ use super::{verify, watched};
 use crate::shop::net::{ANN, RICH, SHOP};
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 use timecoin_harness::{Node, command, run};
 use timecoin_protocol::codec::encoded_len;
@@ -34,15 +33,8 @@ fn served_bytes(aged: &Aged, timed: &Path) -> usize {
     let home = tempfile::tempdir().unwrap();
     copy(&aged.net.path("written"), &home.path().join("data"));
     let genesis = aged.net.path("net/genesis.toml");
-    let on_data = |program: &mut Command| {
-        program.args(["--data-dir=data", "--genesis"]).arg(&genesis).current_dir(&home);
-    };
-    // Both programs read the layout of the last release.
-    let mut downgrade = command(env!("CARGO_BIN_EXE_timed"));
-    on_data(downgrade.args(["db", "downgrade"]));
-    run(&mut downgrade).ok();
     let mut start = Node::run(command(timed));
-    on_data(&mut start);
+    start.args(["--data-dir=data", "--genesis"]).arg(&genesis).current_dir(&home);
     let node = Node::start(&mut start);
     let cli = |line: &str| run(command(released("time-cli")).args(line.split(' ')).current_dir(&home)).ok();
     let line =
@@ -65,8 +57,7 @@ fn timed_run<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 #[test]
 #[ignore = "run by testnet/upgrade-test --age"]
 fn a_receipt_from_genesis_is_no_larger_than_in_the_last_release() {
-    // The last release knows no later rules.
-    let (aged, took) = timed_run(|| Aged::write(Plan { name: "released", rules: RuleSet::GROUPS, ..YEAR }));
+    let (aged, took) = timed_run(|| Aged::write(Plan { name: "released", ..YEAR }));
     println!("{} blocks written in {took:.0?}", aged.past.blocks);
     let [new, old] = [env!("CARGO_BIN_EXE_timed").into(), released("timed")].map(|timed| served_bytes(&aged, &timed));
     assert!(new <= old);

@@ -4,7 +4,7 @@ use redb::StorageBackend;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
-use timecoin_node::store::SegmentFolder;
+use timecoin_core::store::SegmentFolder;
 
 /// One write, or change of length, that no sync has made durable yet.
 #[derive(Clone, Debug)]

@@ -4,11 +4,12 @@
 
 pub mod disk;
 pub mod solo;
+pub mod table;
 
 use redb::{ReadableTable, TableDefinition, TableHandle, Value, WriteTransaction};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use timecoin_node::store::{ChainReader, LedgerStore};
+use timecoin_core::store::{ChainReader, LedgerStore};
 use timecoin_protocol::address::Owner;
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::block::{Block, Closing, Commit, CommittedBlock, Header};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
-use timecoin_node::driver::consensus::{Consensus, TurnError};
-use timecoin_node::store::{
+use timecoin_core::driver::consensus::{Consensus, TurnError};
+use timecoin_core::store::{
     ChainReader, Disks, HistoryAt, Opened, Store, StoreError, create_history, create_history_on,
 };
 use timecoin_protocol::block::CommittedBlock;
@@ -185,6 +185,12 @@ impl Stopped {
 
     pub fn open(&self) -> Result<Opened, StoreError> {
         Store::open_with(&self.data, &self.solo.genesis, Some(&self.history))
+    }
+
+    /// Changes the table of blocks, after moving all blocks there.
+    pub fn edit_blocks(&self, change: impl FnOnce(&redb::WriteTransaction)) {
+        super::table::move_to_table(&self.data, 11);
+        super::edit_database(&self.data.join("blocks.redb"), change);
     }
 
     pub fn ledger(&self) -> PathBuf {

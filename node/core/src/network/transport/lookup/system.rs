@@ -25,7 +25,7 @@ static RUNNING: Mutex<BTreeMap<String, Answer>> = Mutex::new(BTreeMap::new());
 pub(super) fn look_up(name: &str) -> Option<Answer> {
     let mut running = lock(&RUNNING);
     if !running.contains_key(name) && running.len() < THREADS_MAX && can_exist(name) {
-        timecoin_client::threads::check(1 + THREADS_SPARED).ok()?;
+        timecoin_common::threads::check(1 + THREADS_SPARED).ok()?;
         let (sender, answer) = oneshot::channel();
         let asked = name.to_owned();
         let ask = move || {

@@ -59,7 +59,7 @@ impl Facts<'_> {
             return String::new();
         };
         let wait = self.span_of(height.saturating_sub(self.state.height.next().0));
-        let amount = crate::wallet::format_time(amount);
+        let amount = timecoin_common::amount::format_time(amount);
         format!(" {amount} TIME are unbonding, and can be spent from block {height} on, in about {wait}.")
     }
 
@@ -204,7 +204,7 @@ impl Facts<'_> {
         if due == Amount(0) {
             return String::new();
         }
-        let due = crate::wallet::format_time(due);
+        let due = timecoin_common::amount::format_time(due);
         let end = self.minutes_to(self.state.epoch.0 + 1);
         let is_shared = set.members().iter().any(|other| other.key != *key && Some(other.payout) == payout);
         let others = if is_shared { " That includes other validators with the same payout address." } else { "" };
@@ -264,7 +264,7 @@ fn without_bond(key: &PublicKey, all: &ValidatorStatuses<'_>, advice: &str) -> S
 }
 
 fn time(weight: Weight) -> String {
-    crate::wallet::format_time(Amount(weight.0))
+    timecoin_common::amount::format_time(Amount(weight.0))
 }
 
 #[cfg(test)]

@@ -40,8 +40,8 @@ mod view;
 pub use batch::{Batch, order, prefix};
 pub use view::View;
 
+use crate::store::database::SteppedWrite;
 use crate::store::database::schema::META;
-use crate::store::database::{STEP_ROWS, SteppedWrite};
 use manifest::{Count, Manifest};
 use redb::{ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle, Value, WriteTransaction};
 use std::ops::Bound;
@@ -196,32 +196,6 @@ impl<const N: usize> Staged<N> {
         merge::finish(transaction, self.index, run)?;
         manifest.store(transaction, name)
     }
-}
-
-/// Replaces the runs of an index by one plain table, which earlier releases read. `view` must be up to date.
-pub fn flatten<const N: usize, V: Value + 'static>(
-    write: &mut SteppedWrite<'_>,
-    view: &View<N, V>,
-    progress: &dyn Fn(usize),
-) -> Result<(), redb::Error> {
-    let name = view.index.name();
-    let flat = format!("flat_{name}");
-    let mut rows = view.all()?.peekable();
-    loop {
-        let mut batch = Batch::default();
-        for row in rows.by_ref().take(ADJACENT_ROWS * STEP_ROWS) {
-            let (key, cell) = row?;
-            batch.push(key, cell.bytes());
-        }
-        append::<N, V>(write, TableDefinition::new(&flat), &batch)?;
-        progress(batch.len());
-        if rows.peek().is_none() {
-            break;
-        }
-    }
-    delete_tables(write, name)?;
-    write.open_table(META)?.remove(manifest::key_of(name).as_str())?;
-    rename(write, &flat, name)
 }
 
 /// Deletes all runs of an index, and their filters.

@@ -135,13 +135,6 @@ fn follow_a_map(seed: u64) -> usize {
         if at >= levels && rng.random_bool(0.3) {
             change(&database, |write| force_merge(write, rng.random_range(1..6), rng.random_range(1..60)));
         }
-        // The operator goes back to the last release, and then upgrades again.
-        if at >= levels && rng.random_bool(0.03) {
-            let current = view(&database, None);
-            change(&database, |write| flatten(write, &current, &|_| {}));
-            assert_eq!(database.begin_read().unwrap().open_table(INDEX).unwrap().len().unwrap(), map.len() as u64);
-            earlier = None;
-        }
         let current = view(&database, earlier.as_ref());
         assert_same(&current, &map, made, &mut rng, seed);
         earlier = Some(current);

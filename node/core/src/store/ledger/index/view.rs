@@ -29,10 +29,6 @@ impl<V: Value> Cell<V> {
     pub fn value(&self) -> V::SelfType<'_> {
         V::from_bytes(&self.0)
     }
-
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.0
-    }
 }
 
 /// An index as of one transaction.

@@ -18,10 +18,10 @@ use crate::store::ledger::base::Base;
 use crate::store::ledger::tables::decode;
 use crate::store::rename::rename_durably;
 use crate::store::{DirectoryLock, Heights, SEGMENT_FOLDER, Store, StoreError, StoreFile, disks_of};
-use crate::wallet::directory_of;
 use source::Source;
 use std::io;
 use std::path::Path;
+use timecoin_common::files::directory_of;
 use timecoin_protocol::block::CommittedBlock;
 use timecoin_protocol::codec::decode_trusted;
 use timecoin_protocol::genesis::Genesis;
@@ -29,7 +29,7 @@ use timecoin_protocol::validator::Height;
 
 /// The content of a checked backup.
 #[derive(Debug)]
-pub(crate) struct Backup {
+pub struct Backup {
     /// The intact blocks.
     pub blocks: Heights,
     /// The blocks that this run has written.
@@ -42,17 +42,18 @@ pub(crate) struct Backup {
 
 /// The reason why a backup has failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BackupError {
+pub enum BackupError {
     /// The directory is not suitable.
     #[error("{0}")]
     Refused(&'static str),
+    /// The files of the node or of the backup have failed.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 /// Copies the blocks of the data directory `from` that `to` lacks, and verifies all of `to`. `history` is
 /// the vote history of a validator, which tells whether its last block counts.
-pub(crate) fn back_up(
+pub fn back_up(
     from: &Path,
     history: Option<&Path>,
     to: &Path,

@@ -45,18 +45,6 @@ fn compacting_d_30() {
 }
 
 #[test]
-fn migrating() {
-    let done = "timed db stats | grep -q 'blocks.redb, layout 12'";
-    try_on(&short_chain(Layout::Table), Trial { starts_at_once: true, done, ..keeping_all("db migrate") });
-}
-
-#[test]
-fn downgrading_u_7() {
-    let done = "timed db stats | grep -q 'ledger.redb, layout 11'";
-    try_on(&short_chain(Layout::Table), Trial { starts_at_once: true, done, ..keeping_all("db downgrade") });
-}
-
-#[test]
 fn pruning_the_table() {
     try_on(&short_chain(Layout::Table), pruning(PRUNE));
 }
@@ -70,6 +58,7 @@ fn pruning_segments() {
     try_on(&chain, pruning(PRUNE));
 }
 
+/// Its start also migrates the directory (D-26).
 #[test]
 fn a_node_that_prunes_and_compacts_its_table() {
     try_on(&short_chain(Layout::Table), pruning(PRUNING_NODE));
@@ -98,10 +87,12 @@ fn a_node_that_adopts_a_snapshot() {
 
 #[test]
 fn repairing_the_table() {
-    for layout in ["", "timed db migrate"] {
+    for has_migrated in [false, true] {
         // A shared chain does not know its payments.
         let chain = Chain::stopped(Layout::Table);
-        chain.script(NAME, layout, 0);
+        if has_migrated {
+            Node::start(chain.validator().arg("--validator-key=")).stop("-TERM");
+        }
         let (file, offsets) = chain.place_of(NAME, 1);
         flip(&file, offsets);
         chain.script(NAME, "cp data/blocks.redb before", 0);
@@ -128,14 +119,6 @@ fn backing_up() {
     try_on(&chain, first);
     chain.script(NAME, &format!("rm -r backup; timed {PRUNE}"), 0);
     try_on(&chain, Trial { kept: 12 * EPOCH_BLOCKS, ..first });
-}
-
-#[test]
-fn the_backup_of_a_pruned_node_is_downgraded_like_the_node_u_7() {
-    let chain = short_chain(Layout::Table);
-    chain.script(NAME, &format!("timed {PRUNE} && timed db backup backup"), 0);
-    chain.script(NAME, "timed db downgrade --data-dir backup && timed db verify --data-dir backup", 0);
-    assert!(chain.script(NAME, "timed db stats --data-dir backup", 0).contains("ledger.redb, layout 11"));
 }
 
 #[test]
