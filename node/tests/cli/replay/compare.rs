@@ -41,6 +41,7 @@ const BY_TYPE: &[(&str, &str)] = &[
     ("getnetworkinfo", "subversion"),
     ("getnetworkinfo", "version"),
     ("getpeerinfo", "agent"),
+    ("getvalidatortable", "version"),
 ];
 
 /// Returns the recorded fields that are missing or changed in the answer to `method`.

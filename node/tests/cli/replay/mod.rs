@@ -1,6 +1,6 @@
-//! The RPC still answers as the last release, 0.7.0, did.
+//! The RPC still answers as the last release, 0.8.0, did.
 //!
-//! `data/calls-0.7.0.jsonl.zst` holds calls to that release on a stored network, one per line,
+//! `data/calls-0.8.0.jsonl.zst` holds calls to that release on a stored network, one per line,
 //! each with its answer. The test repeats them against the current program on the same files. Every
 //! recorded field must be present and equal; new fields are allowed. [`compare`] lists the fields of
 //! which only the type counts.
@@ -25,7 +25,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-const RECORDING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/calls-0.7.0.jsonl.zst");
+const RECORDING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/calls-0.8.0.jsonl.zst");
 
 /// One line of the recording.
 #[derive(Deserialize, Serialize)]

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use timecoin_client::wallet::Phrase;
 use timecoin_harness::socket::{FIN, Socket, TEXT};
 use timecoin_harness::{Node, WAIT_TIMEOUT, block_on, command, http, text};
-use timecoin_node::wallet::Phrase;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

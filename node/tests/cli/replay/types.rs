@@ -57,6 +57,8 @@ fn parse_as_typed(name: &str, result: &Value) -> serde_json::Result<()> {
         "address" => parse::<api::AddressNews>,
         "block" => parse::<api::NewBlock>,
         "getactivity" => parse::<api::Activity>,
+        "getids" => parse::<api::Ids>,
+        "sendallandwait" => parse::<Vec<api::Settlement>>,
         // The recording has only a summary of it.
         "rpc.discover" => return Ok(()),
         _ if !result.is_object() && !result.is_array() => return Ok(()),

@@ -112,6 +112,8 @@ pub fn node(script: &mut Script) {
 pub fn wallets(script: &mut Script) {
     let both = [PAYER, SHOP];
     script.each("sendandwait", [json!([SPENT_HEX])]);
+    script.each("sendallandwait", [json!([[SPENT_HEX]]), json!([[SPENT_HEX, "x"], 1]), json!([[]]), json!([])]);
+    script.each("getids", [json!([[UNKNOWN]]), json!([[PAID, UNKNOWN]]), json!([[]]), json!(["x"]), json!([])]);
     script.each("getheaderpath", [json!([0, 43]), json!([20, 40]), json!([0, 44]), json!([])]);
     for method in ["getbalances", "sumbalances"] {
         script.each(method, [json!([both]), json!([SHOP]), json!([[]]), json!(["x"])]);

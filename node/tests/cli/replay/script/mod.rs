@@ -6,7 +6,7 @@ mod transport;
 
 use super::player::{PASSWORD, Step};
 use serde_json::{Map, Value, json};
-use timecoin_node::wallet::Phrase;
+use timecoin_client::wallet::Phrase;
 
 /// The first funded account, and a shop that has a bond.
 const PAYER: &str = "dtime1qz7ccjcwg5ydvswkyagez5t9ugezcx8d3gtrkv2x";
@@ -34,6 +34,7 @@ pub fn steps(phrase: &Phrase) -> Vec<Step> {
     for method in ["getpeerinfo", "getnetworkinfo", "masternodelist", "masternodestatus", "getblockchaininfo"] {
         script.settle(method, json!([]));
     }
+    script.settle("getvalidatortable", json!([]));
     chain::blocks(&mut script);
     chain::transactions(&mut script);
     chain::addresses(&mut script);

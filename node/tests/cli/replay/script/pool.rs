@@ -3,7 +3,7 @@
 use super::{GENESIS, PAID, PAYER, SHOP, Script, UNKNOWN, call};
 use crate::replay::player::Step;
 use serde_json::{Value, json};
-use timecoin_node::wallet::Phrase;
+use timecoin_client::wallet::Phrase;
 use timecoin_protocol::address::{NetworkKind, address_text, parse_address};
 use timecoin_protocol::amount::Amount;
 use timecoin_protocol::codec::encode;
