@@ -153,5 +153,10 @@ pub fn skip(reason: &str) {
     assert!(may_skip, "TIMECOIN_NO_SKIP is set, and {test} {reason}");
     // The test runner counts the test as passed, and so would hide the output of `eprintln!`. A single
     // write keeps the line whole among those of other tests.
-    std::io::stderr().write_all(format!("SKIPPED {test}: {reason}\n").as_bytes()).unwrap();
+    let line = format!("SKIPPED {test}: {reason}\n");
+    std::io::stderr().write_all(line.as_bytes()).unwrap();
+    // nextest hides even that, so `testnet/full-test` names a file for the line.
+    if let Some(list) = std::env::var_os("TIMECOIN_SKIPPED") {
+        std::fs::File::options().append(true).open(list).unwrap().write_all(line.as_bytes()).unwrap();
+    }
 }

@@ -1,7 +1,7 @@
 //! End-to-end tests of the command lines, in the full tier.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
-mod ci_summary;
+mod ci;
 mod config_files;
 mod db;
 mod example;

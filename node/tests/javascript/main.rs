@@ -1,7 +1,7 @@
 //! Tests of the JavaScript package, the wallet page and the checkout.
 //!
-//! They are a test program of their own, and only one runs per core. Beside the clusters of the `cli` tests, the
-//! browser is starved of CPU time, and a case can exceed the harness's timeout.
+//! They are a test program of their own, so that the pool can leave room for them (`.config/nextest.toml`). Beside many
+//! clusters, the browser is starved of CPU time, and a case can exceed the harness's timeout.
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 

@@ -1,10 +1,10 @@
-//! Validators in processes of their own: a payment, a double spend, a kill, and a node that joins.
+//! Validators in processes of their own: a payment, a double spend, a kill, discovery, and a node that joins.
 #![cfg(unix)]
 
 use serde_json::Value;
+use timecoin_client::wallet::Phrase;
+use timecoin_core::config::read_genesis;
 use timecoin_harness::{NetworkDirectory, Node, Ran, command, poll, run, until};
-use timecoin_node::config::read_genesis;
-use timecoin_node::wallet::Phrase;
 use timecoin_protocol::address::{NetworkKind, Owner, address_text};
 use timecoin_protocol::amount::{Amount, UNITS_PER_TIME};
 use timecoin_protocol::codec::encode;
@@ -81,6 +81,18 @@ fn a_final_payment_survives_a_kill_of_all_validators_and_reaches_a_node_that_joi
     run(command(env!("CARGO_BIN_EXE_timed")).args(init).current_dir(network.path(""))).ok();
     let node = Node::start(&mut Node::command(&network.path("joined")));
     Peer { network: &network, name: "joined", node }.await_takings(7);
+}
+
+#[test]
+fn validators_that_know_only_a_seed_find_each_other_n_18() {
+    let network = NetworkDirectory::with_epochs(2, 10_000);
+    let seed = Peer::start(&network, "seed", &[]);
+    let [first, second] = ["node-1", "node-2"].map(|name| Peer::start(&network, name, &[&seed]));
+    let other = second.node.address().rsplit('/').next().unwrap();
+    until("the other validator", || first.cli(&["getpeerinfo"]).ok().out.contains(other));
+    drop(seed);
+    first.pay("3");
+    second.await_takings(3);
 }
 
 #[test]

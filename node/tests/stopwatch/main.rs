@@ -1,4 +1,4 @@
-//! Tests of promised times. Cargo runs one test program at a time, so no heavy test runs beside these.
+//! Tests of promised times. `testnet/full-test` runs them after all others, so that no heavy test runs beside them.
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 

@@ -12,5 +12,5 @@ mod prometheus;
 #[path = "../support.rs"]
 mod support;
 
-/// Held by each test that measures a load, which another one would slow down.
+/// Held by each test that measures a load, which another one would slow down. In the pool, a group does that.
 static LOAD: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

@@ -1,5 +1,4 @@
 //! `.ci/summary` repeats the message of a failed test at the end of CI's output.
-#![cfg(target_os = "linux")]
 
 use timecoin_harness::{command, run};
 
@@ -8,7 +7,7 @@ use timecoin_harness::{command, run};
 fn the_message_of_a_failed_test_comes_last() {
     const CHILD: &str = "TIMECOIN_TEST_CHILD";
     assert!(std::env::var_os(CHILD).is_none(), "the sums differ");
-    let failed = run(command(std::env::current_exe().unwrap()).env(CHILD, "1").arg("ci_summary::")).out;
+    let failed = run(command(std::env::current_exe().unwrap()).env(CHILD, "1").arg("ci::summary::")).out;
     let noise = "a later test\n".repeat(500);
     let log = tempfile::NamedTempFile::new().unwrap();
     let end = "== tests: 7 s (CPU: 3 s user, 2 s system)\n== FAILED: tests\n";
