@@ -96,8 +96,13 @@ struct App {
 }
 
 async fn embed_and_pay(home: &Path) -> Fallible {
-    let validating = builder(home, "node-1", "validator.key_file = 'validator.key'")?;
+    let validating =
+        builder(home, "node-1", "validator.key_file = 'validator.key'\nrpc.public_listen = '127.0.0.1:0'")?;
     let validator = sent::<Result<Node, NodeError>>(validating.start()).await?;
+    // The core has the wallet's page only if the builder hands it over.
+    let public = validator.public_rpc.ok_or("no public endpoint")?.to_string();
+    let page = timecoin_harness::http::ask(&public, "GET /wallet/ HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+    assert!(page.contains("/wallet/wallet.js"), "{page}");
     let bootstrap: &Multiaddr = validator.addresses.first().ok_or("no address")?;
     let following = builder(home, "embedded", &format!("network.bootstrap = ['{bootstrap}']"))?.keep_other_peers();
     let (mut timecoin, mut node) = sent::<Result<(Behaviour, NodeHandle), NodeError>>(following.embed()).await?;
